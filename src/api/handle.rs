@@ -171,6 +171,15 @@ pub trait ManagerHandle: Send + Sync + 'static {
         None
     }
 
+    /// Lets the proxies try their sessions' logins on this server, and waits for their reports.
+    fn try_proxy_logins(
+        &self,
+        _cluster: &ClusterName,
+        _server: conclave_core::model::Listed,
+    ) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Asks each server for the accounts that would replicate from it.
     fn entries(&self, cluster: &ClusterName) -> impl Future<Output = Entries> + Send;
 

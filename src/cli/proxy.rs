@@ -81,7 +81,7 @@ pub struct Args {
     /// The longest time for which a login or a command waits for a server: 1 to 600
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     wait: u64,
-    /// The memory for all commands above 32 KiB together [default: 256, or twice --max-packet if that is more]
+    /// The memory for all commands above 32 KiB and all unfinished logins above 4 KiB [default: 256, or twice --max-packet if that is more]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     max_memory: Option<u32>,
     /// A Unix socket for clients of the primary

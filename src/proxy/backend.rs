@@ -43,6 +43,9 @@ const NO_ACCOUNT: &[u8] = b"conclave_client_left";
 /// The most messages of one authentication.
 pub(crate) const ROUNDS: usize = 8;
 
+/// Ends a transaction, whatever `completion_type` says.
+pub(crate) const ROLLBACK: &str = "ROLLBACK AND NO CHAIN NO RELEASE";
+
 /// The largest packet in the reply to a command of the proxy's own.
 const OWN_PACKET: usize = 16 << 20;
 

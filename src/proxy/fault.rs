@@ -83,6 +83,10 @@ pub(crate) enum Refusal {
         "access denied: the account requires TLS, or its password has expired; connect with TLS"
     )]
     InsecureAccount,
+    #[error(
+        "init_connect prepares a transaction, so the proxy cannot check whether the account requires TLS; connect with TLS"
+    )]
+    InitTransaction,
     #[error("this address is listed in --proxy-protocol, and has sent no valid header")]
     NoHeader,
     #[error(
@@ -124,6 +128,10 @@ pub(crate) enum Refusal {
     )]
     Lost(String),
     #[error(
+        "a KILL may have ended the commit's wait for a replica; the statement may or may not have been committed"
+    )]
+    Unacknowledged,
+    #[error(
         "the session cannot move to another server, because it has {0}; the statement was not sent"
     )]
     Unmovable(&'static str),
@@ -144,7 +152,7 @@ impl Refusal {
             | Self::NoHeader
             | Self::OtherKey
             | Self::ServerTls(_) => (1043, "08S01"),
-            Self::NeedsTls | Self::InsecureTransport => (3159, "HY000"),
+            Self::NeedsTls | Self::InsecureTransport | Self::InitTransaction => (3159, "HY000"),
             Self::InsecureAccount => (1045, "28000"),
             Self::NoMemory => (1041, "08S01"),
             Self::Stalled => (1159, "08S01"),
@@ -153,6 +161,7 @@ impl Refusal {
             Self::Command(_) => (1047, "08S01"),
             Self::NoServer(..) => (1053, "08S01"),
             Self::Lost(_)
+            | Self::Unacknowledged
             | Self::Unmovable(_)
             | Self::Forgotten(_)
             | Self::Stale

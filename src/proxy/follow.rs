@@ -90,6 +90,7 @@ impl<M: Managers> Follower<M> {
         }
         tasks.spawn(follower.clone().age());
         tasks.spawn(follower.clone().count_ackers());
+        tasks.spawn(crate::trial::answer(follower.shared.clone()));
         tasks.spawn(confirm_holds(follower.shared.clone()));
         tasks.spawn(confirm_preparations(follower.shared.clone()));
         (follower, tasks)
@@ -98,7 +99,7 @@ impl<M: Managers> Follower<M> {
     fn report(&self) -> ProxyReport {
         let settings = &self.shared.settings;
         let route = self.shared.routes.borrow().clone();
-        let Progress { prepared, holds } = *self.shared.progress.borrow();
+        let Progress { prepared, holds, tried } = *self.shared.progress.borrow();
         ProxyReport {
             // A switchover must wait for this proxy and for its successor.
             name: settings.name.clone()
@@ -106,6 +107,7 @@ impl<M: Managers> Follower<M> {
             version: env!("CARGO_PKG_VERSION").into(),
             primary: route.routing.as_ref().and_then(|it| Some(it.primary.as_ref()?.name.clone())),
             holds,
+            tried: Some(tried),
             prepared: prepared.or(Some(Epoch(0))),
             cached_logins: self.shared.drivers.cached_logins(),
             ..self.shared.registry.report()
@@ -113,7 +115,16 @@ impl<M: Managers> Follower<M> {
     }
 
     async fn follow(self: Arc<Self>, manager: usize) {
-        let note = |sent, answer| {
+        let note = |sent, mut answer: ProxyAnswer| {
+            // The sessions must know of a lost lock before they see the new primary.
+            let locks = std::mem::take(&mut answer.foreign_locks);
+            self.shared.registry.note_foreign_locks(&locks, &answer.routing);
+            if let Some(trial) = answer.trial.take() {
+                self.shared.trial.send_if_modified(|last| {
+                    let id = trial.id;
+                    last.replace(trial).is_none_or(|it| it.id != id)
+                });
+            }
             lock(&self.answers).note(manager, sent, answer);
             self.publish();
         };

@@ -5,28 +5,32 @@
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use conclave_core::model::Listed;
 use sha2::{Digest, Sha256};
 use tokio::time::timeout;
 
 use crate::{
     accept::Peer,
-    backend::{Backend, CLEAR, ED25519, Found, NATIVE, ROUNDS, SHA256},
+    backend::{Backend, CLEAR, ED25519, Found, NATIVE, ROLLBACK, ROUNDS, SHA256},
     drivers::fetches_keys,
     fault::{Fault, Refusal},
     passwords::{Secret, of_clear_text},
     protocol::{
-        Reader, error_code,
+        Reader, command, error_code,
         handshake::{CACHING_SHA2, Greeting, LOGIN_PACKET, Login, PLUGIN_AUTH, RELAYED, SSL},
+        ok::OkPacket,
+        status::{AUTOCOMMIT, IN_TRANSACTION},
     },
     route::{Port, Route, Standing},
     shared::Shared,
+    sql::Unmovable,
     wire::Wire,
 };
 
 /// The time that a client has for a part of its login. It is below the server's default `connect_timeout`.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(9);
 
-/// MariaDB shows an account its own hash, and MySQL does not.
+/// MariaDB shows an account its own hash, and MySQL does not. MySQL locks `mysql.user` until the transaction ends.
 const OWN_ACCOUNT: &str = "SHOW CREATE USER CURRENT_USER()";
 
 pub(crate) struct Credentials {
@@ -71,6 +75,42 @@ impl Credentials {
         }
     }
 
+    /// The means to repeat this login outside its session, in `database`.
+    pub(crate) fn copy(&self, database: &[u8]) -> Option<Self> {
+        let Login { capabilities, max_packet, collation, ref user, .. } = self.login;
+        let (user, database) = (user.clone(), database.to_vec());
+        Some(Self {
+            has_left: false.into(),
+            login: Login {
+                capabilities,
+                max_packet,
+                collation,
+                user,
+                database,
+                ..Login::default()
+            },
+            secret: Some(self.secret.clone()?),
+            nonce: Vec::new(),
+            peer: self.peer,
+            awaits_fast_ok: false,
+            has_fetched_key: false,
+        })
+    }
+
+    /// Repeats the login. After a wrong password, it does not try that server again in the same `round`.
+    pub(crate) async fn log_in_again(
+        &self,
+        shared: &Shared,
+        (port, server): (Port, &Listed),
+        database: &[u8],
+        round: &str,
+    ) -> Result<Backend, Fault> {
+        let secret = self.secret.as_ref().ok_or(Refusal::Unmovable(Unmovable::Login.words()))?;
+        let place = format!("{} {round}", server.name);
+        let log_in = || Backend::open(shared, (port, server), self, database);
+        shared.passwords.repeat((&self.login.user, secret), &place, log_in).await
+    }
+
     /// Keeps the lessons of a login that this server has accepted.
     pub(crate) fn remember(&self, shared: &Shared, client: &Wire, backend: &Backend) {
         self.secret.iter().for_each(|it| shared.passwords.remember(&self.login.user, it));
@@ -90,6 +130,13 @@ impl Credentials {
         );
         Some([&[1], hex::encode_upper(digest).as_bytes()].concat())
     }
+}
+
+/// Whether this `init_connect` has begun a transaction, or has set the characteristics of the next one.
+fn has_prepared_transaction(status: u16, init_connect: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(init_connect).to_lowercase();
+    status & IN_TRANSACTION != 0
+        || text.split_whitespace().collect::<Vec<_>>().join(" ").contains("set transaction")
 }
 
 /// A login between a client and a server.
@@ -243,30 +290,67 @@ impl Dialogue<'_> {
         {
             return Some(known);
         }
-        let account = self.backend.query(OWN_ACCOUNT).await.ok()?;
+        let mut status = AUTOCOMMIT;
+        if !self.backend.is_mariadb {
+            let sql = b"SELECT @@global.init_connect LIMIT 1";
+            let init = self.backend.run(command::QUERY, sql, |ok| status = ok.status).await.ok()?;
+            if has_prepared_transaction(status, init.value()) {
+                return None;
+            }
+        }
+        let account = self.backend.query(OWN_ACCOUNT).await;
+        if status & AUTOCOMMIT == 0 {
+            self.backend.query(ROLLBACK).await.ok()?;
+        }
         account
+            .ok()?
             .value()
             .split(|it| *it == b'*')
             .find_map(|rest| Secret::of_native(&hex::decode(rest.get(..40)?).ok()?, nonce, proof))
     }
 
     /// The server sees only the proxy's TLS, so the proxy applies the server's demands to a client without it.
-    pub(crate) async fn check_transport(&mut self) -> Result<(), Fault> {
+    pub(crate) async fn check_transport(&mut self, port: Port) -> Result<(), Fault> {
         if self.client.has_tls || !self.backend.wire.has_tls {
             return Ok(());
         }
-        let queries = ["SELECT @@require_secure_transport LIMIT 1", OWN_ACCOUNT];
-        let [server, account] =
-            self.backend.both(queries.map(str::as_bytes), |_| ()).await?.map(Self::rule);
+        let queries =
+            ["SELECT @@require_secure_transport, @@global.init_connect LIMIT 1", OWN_ACCOUNT];
+        // The OK packet of a login precedes `init_connect`, so only the first reply shows its effect.
+        let mut status = None;
+        let note = |ok: &OkPacket<'_>| status = status.or(Some(ok.status));
+        let replies = self.backend.both(queries.map(str::as_bytes), note).await?;
+        let status = status.filter(|_| !self.backend.is_mariadb);
+        let init = replies[0].as_ref().ok().and_then(|it| it.pairs().next()).unwrap_or_default().1;
+        let is_spoiled = status.is_some_and(|it| has_prepared_transaction(it, init));
+        let [server, account] = replies.map(Self::rule);
         if self.credentials.peer != Peer::Socket && server? == "1" {
             return Err(Refusal::InsecureTransport.into());
         }
         let account = account?;
         if [" REQUIRE SSL", " REQUIRE CIPHER"].iter().any(|it| account.contains(it)) {
-            Err(Refusal::InsecureAccount.into())
-        } else {
-            Ok(())
+            return Err(Refusal::InsecureAccount.into());
         }
+        if is_spoiled {
+            self.replace_connection(port).await?;
+        } else if status.is_some_and(|it| it & AUTOCOMMIT == 0) {
+            self.backend.query(ROLLBACK).await?;
+        }
+        Ok(())
+    }
+
+    /// Only the end of the connection releases the proxy's lock inside a transaction of `init_connect`.
+    async fn replace_connection(&mut self, port: Port) -> Result<(), Fault> {
+        if self.credentials.secret.is_none() {
+            return Err(Refusal::InitTransaction.into());
+        }
+        // The account may have no second connection.
+        self.backend.wire.command(&[command::QUIT]).await?;
+        self.backend.wire.left().await;
+        let (server, database) = (self.backend.server.clone(), &self.credentials.login.database);
+        *self.backend =
+            Backend::open(self.shared, (port, &server), self.credentials, database).await?;
+        Ok(())
     }
 
     /// An old server knows neither the variable (error 1193) nor the statement (error 1064).

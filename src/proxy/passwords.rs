@@ -108,14 +108,14 @@ impl Passwords {
         place: &str,
         log_in: impl Fn() -> F,
     ) -> Result<T, Fault> {
+        let key: [u8; 20] =
+            Sha1::digest([user, &secret.native_hash(), place.as_bytes()].concat()).into();
         let first = {
             let mut all = lock(&self.repeated);
             if all.len() >= MOST_ACCOUNTS {
                 all.clear();
             }
-            all.entry(Sha1::digest([user, &secret.native_hash(), place.as_bytes()].concat()).into())
-                .or_default()
-                .clone()
+            all.entry(key).or_default().clone()
         };
         let mut own = None;
         let try_first = async {
@@ -131,7 +131,14 @@ impl Passwords {
         match (denial, own) {
             (Some(denial), _) => Err(Fault::Answered(denial.clone())),
             (None, Some(own)) => Ok(own),
-            (None, None) => log_in().await,
+            // The password may have changed since the first try.
+            (None, None) => log_in().await.inspect_err(|fault| {
+                if let Fault::Answered(error) = fault
+                    && error_code(error) == 1045
+                {
+                    lock(&self.repeated).insert(key, Arc::new(Some(error.clone()).into()));
+                }
+            }),
         }
     }
 

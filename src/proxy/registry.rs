@@ -4,14 +4,15 @@ mod locks;
 
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    time::Duration,
 };
 
 use conclave_core::model::{Epoch, Listed, ProxyReport, ServerName};
 use tokio::{sync::Notify, time::Instant};
 
 pub(crate) use self::locks::Client;
-use crate::{route::Port, sql::Unmovable};
+use crate::{route::Port, sql::Unmovable, trial::Account};
 
 /// The proxy's connection ids lie far above a server's, so a `KILL` shows which kind it names. Some drivers read them as
 /// signed numbers.
@@ -35,6 +36,20 @@ struct Status {
     /// The results of `CONNECTION_ID()` that the client has seen.
     told: Vec<(ServerName, u32)>,
     client: Client,
+    /// See [`Client::key`].
+    key: u32,
+    /// The server of the present connection, or of the last one.
+    last_server: Option<ServerName>,
+    /// `None`: the proxy cannot repeat the login.
+    account: Option<Arc<Account>>,
+    /// Why the candidate of a dry run would not take the session, and the time of that trial.
+    refusal: Option<(Unmovable, Instant)>,
+    /// Only a capture shows whether the session can move.
+    is_uncertain: bool,
+    /// Another proxy reports a lock of the client.
+    has_foreign_lock: bool,
+    /// When the session has lost its connection without a capture.
+    crashed_at: Option<Instant>,
     /// When another session of the client has ended with a lock.
     lock_lost_at: Option<Instant>,
     /// See [`Entry::end_client`].
@@ -51,6 +66,9 @@ struct Status {
 
 /// A manager accepts a report of 4 KiB.
 const NAMED: usize = 10;
+
+/// The result of a dry run's logins counts for this long.
+const TRIED: Duration = Duration::from_secs(10);
 
 /// One entry of `/sessions`.
 #[derive(serde::Serialize)]
@@ -76,6 +94,10 @@ pub(crate) enum Victim {
 }
 
 impl Status {
+    fn refusal(&self) -> Option<Unmovable> {
+        self.refusal.filter(|(_, at)| at.elapsed() < TRIED).map(|(why, _)| why)
+    }
+
     fn row(&self, id: u32, port: Port, holders: &[Client]) -> Row {
         let (server, connection_id) =
             self.connection.as_ref().map(|(server, id)| (server.name.clone(), *id)).unzip();
@@ -108,6 +130,11 @@ pub(crate) struct Registry {
     sessions: Mutex<Sessions>,
     /// The writers that hold a lock, each with its server.
     holders: Mutex<HashMap<u32, (Client, Listed)>>,
+    /// When each client has last lost a lock on a server. The other proxies must learn of that.
+    lost_locks: Mutex<HashMap<(ServerName, u32), Instant>>,
+    /// When each client has last lost a session with unknown state. The short keys bound the map.
+    lost_states: Mutex<HashMap<u16, Instant>>,
+    has_foreign_locks: AtomicBool,
     /// A switchover no longer waits for some session, or a session has ended.
     pub(crate) settled: Notify,
 }
@@ -117,6 +144,7 @@ pub(crate) struct Entry {
     pub(crate) id: u32,
     port: Port,
     has_lock: bool,
+    is_uncertain: bool,
     status: Arc<Mutex<Status>>,
     registry: Arc<Registry>,
 }
@@ -137,7 +165,8 @@ impl Registry {
             .find(|id| !sessions.contains_key(id))?;
         let status = Arc::<Mutex<Status>>::default();
         sessions.insert(id, (port, status.clone()));
-        Some(Entry { id, port, has_lock: false, status, registry: self.clone() })
+        let registry = self.clone();
+        Some(Entry { id, port, has_lock: false, is_uncertain: false, status, registry })
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -209,10 +238,31 @@ impl Registry {
         !lock(&self.sessions).values().any(|(port, it)| *port == Port::Writer && is_due(&lock(it)))
     }
 
+    /// The movable writers, each with its login.
+    pub(crate) fn accounts(&self) -> Vec<(u32, Arc<Account>)> {
+        let sessions = lock(&self.sessions);
+        let writers = sessions.iter().filter(|(_, (port, _))| *port == Port::Writer);
+        let accounts = writers.filter_map(|(id, (_, status))| {
+            let status = lock(status);
+            let is_movable = !matches!(status.activity, Activity::Unmovable(_));
+            Some((*id, status.account.clone().filter(|_| is_movable)?))
+        });
+        accounts.collect()
+    }
+
+    /// Replaces the result of the last dry run.
+    pub(crate) fn note_refusals(&self, refusals: &HashMap<u32, Unmovable>) {
+        let now = Instant::now();
+        for (id, (_, status)) in lock(&self.sessions).iter() {
+            lock(status).refusal = refusals.get(id).map(|why| (*why, now));
+        }
+    }
+
     /// A report with the counts of the sessions.
     pub(crate) fn report(&self) -> ProxyReport {
         let (mut report, sessions) = (ProxyReport::default(), lock(&self.sessions));
         let holders = self.lasting_holders(&sessions);
+        report.locks = self.reported_locks(&sessions);
         for (id, (port, status)) in sessions.iter() {
             if *port == Port::Reader {
                 report.readers += 1;
@@ -221,11 +271,15 @@ impl Registry {
             report.writers += 1;
             let status = lock(status);
             report.transactions += u64::from(status.activity == Activity::Transaction);
-            let Some(why) = status.obstacle(&holders) else { continue };
+            let Some(why) = status.obstacle(&holders) else {
+                report.uncertain += u64::from(status.is_uncertain);
+                continue;
+            };
             *report.unmovable.entry(why.words().into()).or_default() += 1;
             // A whole pool must not crowd out the session that holds its lock.
             if report.unmovable_sessions.len() < NAMED
-                && matches!(status.activity, Activity::Unmovable(_))
+                && (matches!(status.activity, Activity::Unmovable(_))
+                    || status.refusal() == Some(why))
             {
                 let Row { user, client, connection_id, .. } = status.row(*id, *port, &[]);
                 let user = if user.is_empty() { user } else { format!(" of {user}") };
@@ -250,8 +304,19 @@ impl Entry {
     }
 
     pub(crate) fn introduce(&self, client: Client) {
+        let key = client.key();
         let mut status = lock(&self.status);
-        (status.client, status.told) = (client, Vec::new());
+        (status.client, status.key, status.told) = (client, key, Vec::new());
+    }
+
+    pub(crate) fn set_account(&self, account: Option<Arc<Account>>) {
+        lock(&self.status).account = account;
+    }
+
+    pub(crate) fn set_uncertain(&mut self, is_uncertain: bool) {
+        if std::mem::replace(&mut self.is_uncertain, is_uncertain) != is_uncertain {
+            lock(&self.status).is_uncertain = is_uncertain;
+        }
     }
 
     pub(crate) fn set_prepared(&self, epoch: Epoch) {
@@ -295,6 +360,9 @@ impl Entry {
 
     pub(crate) fn connect(&self, connection: Option<(Listed, u32)>) {
         let mut status = lock(&self.status);
+        if let Some((server, _)) = &connection {
+            (status.last_server, status.crashed_at) = (Some(server.name.clone()), None);
+        }
         (status.lock_lost_at, status.connection) = (status.lost_lock(), connection);
     }
 }

@@ -274,6 +274,8 @@ pub(crate) mod tests {
             ssl_mode: ServerTls::Preferred,
             ssl_ca: String::new(),
             servers: Vec::new(),
+            trial: None,
+            foreign_locks: Default::default(),
         }
     }
 

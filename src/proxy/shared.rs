@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use conclave_core::model::{Epoch, Listed};
+use conclave_core::model::{Epoch, Listed, LoginTrial};
 use prometheus_client::metrics::counter::Counter;
 use tokio::{
     sync::{Semaphore, mpsc, watch},
@@ -21,9 +21,11 @@ use tokio_rustls::TlsAcceptor;
 use crate::{
     drivers::Drivers,
     inquiry::Inquiry,
+    memory::Memory,
     passwords::Passwords,
     protocol::handshake::Greeting,
     registry::Registry,
+    released::Counts,
     route::{Port, Route},
     tls::ToServers,
     wire::Wire,
@@ -48,7 +50,7 @@ pub struct Settings {
     pub max_packet: usize,
     /// The longest time for which a login or a command waits for a server.
     pub wait: Duration,
-    /// The bytes of all large commands together.
+    /// The bytes of all large commands and unfinished logins together.
     pub max_memory: usize,
     /// A Unix socket beside `writer`.
     pub socket: Option<PathBuf>,
@@ -78,6 +80,8 @@ pub(crate) struct Progress {
     pub(crate) prepared: Option<Epoch>,
     /// The switchover for which all writers wait.
     pub(crate) holds: Option<Epoch>,
+    /// The last dry run whose logins the proxy has tried.
+    pub(crate) tried: u64,
 }
 
 pub(crate) struct Shared {
@@ -95,8 +99,10 @@ pub(crate) struct Shared {
     /// The proxy is to stop, and still accepts clients.
     pub(crate) is_draining: AtomicBool,
     pub(crate) inquiries: mpsc::UnboundedSender<Inquiry>,
-    /// One permit for each byte of `max_memory`.
-    pub(crate) memory: Arc<Semaphore>,
+    /// The last request of a dry run.
+    pub(crate) trial: watch::Sender<Option<LoginTrial>>,
+    pub(crate) memory: Arc<Memory>,
+    pub(crate) commit_counts: Counts,
     /// The SHA-256 of the first certificate for clients.
     pub(crate) fingerprint: [u8; 32],
     /// Held while a session fetches the first greeting.
@@ -123,7 +129,9 @@ impl Shared {
         inquiries: mpsc::UnboundedSender<Inquiry>,
     ) -> Self {
         Self {
-            memory: Semaphore::new(settings.max_memory).into(),
+            trial: watch::Sender::default(),
+            memory: Memory::new(settings.max_memory),
+            commit_counts: Counts::default(),
             held_since: Instant::now().into(),
             is_replaced: watch::Sender::default(),
             is_draining: AtomicBool::default(),
@@ -172,6 +180,11 @@ impl Shared {
         } else {
             route
         }
+    }
+
+    /// The round for [`crate::login::Credentials::log_in_again`] that lasts until the next promotion.
+    pub(crate) fn round(&self) -> String {
+        format!("{:?}", self.routes.borrow().routing.as_ref().map(|it| it.version.epoch))
     }
 
     /// The server for a new connection. The replicas take turns.

@@ -5,7 +5,7 @@ mod kills;
 
 use std::{borrow::Cow, ops::Range};
 
-pub(crate) use self::{commits::may_commit, kills::softened};
+pub(crate) use self::kills::softened;
 
 /// State that the proxy cannot restore on another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +13,7 @@ pub(crate) enum Unmovable {
     Lock,
     OtherLock,
     LostLock,
+    ForeignLock,
     TemporaryTable,
     SqlPrepare,
     Handler,
@@ -22,6 +23,10 @@ pub(crate) enum Unmovable {
     Relayed,
     Login,
     Unlogged,
+    RefusedLogin,
+    RefusedHost,
+    NoRoom,
+    Unreached,
 }
 
 impl Unmovable {
@@ -31,6 +36,7 @@ impl Unmovable {
             Self::Lock => "a lock",
             Self::OtherLock => "a lock on another connection of its client",
             Self::LostLock => "a client that has lost a lock",
+            Self::ForeignLock => "a lock of its client behind another proxy",
             Self::TemporaryTable => "a temporary table",
             Self::SqlPrepare => "a statement from PREPARE",
             Self::Handler => "a HANDLER",
@@ -40,6 +46,10 @@ impl Unmovable {
             Self::Login => "a login that the proxy cannot repeat",
             Self::Unlogged => "sql_log_bin = 0",
             Self::Relayed => "a connection that is only relayed",
+            Self::RefusedLogin => "a password, account or database that the candidate refuses",
+            Self::RefusedHost => "a proxy whose host the candidate refuses",
+            Self::NoRoom => "no free connection on the candidate",
+            Self::Unreached => "a login that has not reached the candidate",
         }
     }
 }
@@ -57,6 +67,13 @@ pub(crate) struct Effects {
     pub(crate) locks_rows: bool,
     /// A stored procedure runs, whose statements the proxy does not see.
     pub(crate) calls: bool,
+    /// A `SELECT`, `DO` or `SET` calls a function that the proxy does not know.
+    pub(crate) calls_function: bool,
+    /// A statement is neither a read nor a change of the session.
+    pub(crate) writes: bool,
+    pub(crate) reads_table: bool,
+    /// A statement commits the open transaction, if there is one.
+    pub(crate) ends_transaction: bool,
     /// A statement other than `SET`, `USE` and `DROP` runs.
     pub(crate) works: bool,
     /// The user variables, as they are written.
@@ -284,6 +301,8 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
     // `is_prefix`: the words are MariaDB's `SET STATEMENT ... FOR`.
     let (mut previous, mut assignments, mut is_prefix) = (&[][..], Assignments::default(), false);
     let (mut is_variable, mut last_word) = (false, &[][..]);
+    // The ends of the last two tokens.
+    let mut ends = (0, 0);
     while let Some(token) = tokens.next() {
         if verb.bytes() == b"set" && position > 0 && !is_prefix {
             let has_signs = matches!(token, Token::Word(word) if sql[..tokens.at - word.len()].ends_with(b"@@"));
@@ -294,7 +313,11 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
                 (position, is_first, assignments) = (0, false, Assignments::default())
             }
             Token::Sign(b'(') => {
-                out.note_function(Keyword::of(previous).bytes(), &tokens, is_first)
+                out.note_function(Keyword::of(previous).bytes(), &tokens, is_first);
+                let (lead, gap) = (&sql[ends.0..ends.1], &sql[ends.1..tokens.at - 1]);
+                out.calls_function |=
+                    matches!(verb.bytes(), b"select" | b"with" | b"show" | b"do" | b"set")
+                        && commits::is_stored_function(lead, previous, gap);
             }
             Token::Sign(_) => {}
             Token::UserVariable(name) if out.user_variables.iter().any(|it| it == name) => {}
@@ -311,6 +334,7 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
                     out.works |= !matches!(verb.bytes(), b"set" | b"use" | b"drop");
                 }
                 out.note_word((verb.bytes(), position, keyword.bytes()), is_first);
+                out.note_write(verb.bytes(), keyword.bytes());
                 // Columns can have the names of these variables.
                 is_variable = is_variable
                     && matches!(Keyword::of(last_word).bytes(), b"session" | b"local")
@@ -342,6 +366,7 @@ pub(crate) fn scan(sql: &[u8], has_escapes: bool) -> Effects {
             }
         }
         previous = if let Token::Word(word) = token { word } else { &[] };
+        ends = (ends.1, tokens.at);
     }
     out.is_passing |= tokens.has_hint;
     out.returns_lock = out.locks == 1 && is_lone_lock(Tokens { at: 0, ..tokens });

@@ -6,6 +6,7 @@ use std::{
     mem::MaybeUninit,
     pin::Pin,
     task::{Poll, ready},
+    time::Duration,
 };
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
@@ -13,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use crate::{
     compression::Compression,
     fault::{Fault, Refusal, Side},
+    memory::Share,
     protocol::FULL_FRAME,
 };
 
@@ -202,7 +204,7 @@ impl Wire {
 
     /// Reads a packet. A larger one than `limit` is read to its end and dropped, so that its sender listens to the error.
     pub(crate) async fn read(&mut self, limit: usize) -> Result<Vec<u8>, Fault> {
-        self.read_into(Vec::new(), limit).await
+        self.read_within(limit, None).await
     }
 
     /// Consumes the packet that has [arrived](Wire::arrived).
@@ -212,29 +214,43 @@ impl Wire {
         Some(&self.input[start..self.consumed])
     }
 
-    /// [`Wire::read`], into an empty buffer.
-    pub(crate) async fn read_into(
+    /// [`Wire::read`]. With `room`, the packet grows only as that share does, and each step waits for this long at most.
+    pub(crate) async fn read_within(
         &mut self,
-        mut packet: Vec<u8>,
         limit: usize,
+        mut room: Option<(&mut Share, Duration)>,
     ) -> Result<Vec<u8>, Fault> {
-        let mut total = 0_usize;
+        let (mut packet, mut total, mut has_room) = (Vec::new(), 0_usize, true);
         loop {
             let length = self.header().await?;
             total = total.saturating_add(length);
             let mut left = length;
             while left > 0 {
-                let piece = self.piece(left).await?;
+                let mut most = left;
+                if let Some((share, wait)) = room.as_mut() {
+                    if has_room && total <= limit && packet.len() == share.held() {
+                        let size = if length < FULL_FRAME { total } else { limit };
+                        has_room = Box::pin(share.grow(size, *wait)).await;
+                        packet.reserve_exact(share.held() - packet.len());
+                    }
+                    if has_room && total <= limit {
+                        most = left.min(share.held() - packet.len());
+                    } else {
+                        packet = Vec::new();
+                        share.shrink_to(0);
+                    }
+                }
+                let piece = self.piece(most).await?;
                 left -= piece.len();
-                packet.extend_from_slice(if total <= limit { piece } else { &[] });
+                packet.extend_from_slice(if has_room && total <= limit { piece } else { &[] });
             }
             if length < FULL_FRAME {
                 // A compressed reply goes on with the number of the last envelope.
                 self.sequence = self.compression.as_ref().map_or(self.sequence, |it| it.sequence);
-                return if total <= limit {
-                    Ok(packet)
-                } else {
-                    Err(Refusal::TooLarge(limit).into())
+                return match (total <= limit, has_room) {
+                    (true, true) => Ok(packet),
+                    (true, false) => Err(Refusal::NoMemory.into()),
+                    (false, _) => Err(Refusal::TooLarge(limit).into()),
                 };
             }
         }
@@ -249,9 +265,13 @@ impl Wire {
         if length > limit {
             return Err(Fault::Malformed);
         }
-        let mut packet = vec![0; length];
-        self.stream.read_exact(&mut packet).await.map_err(|error| self.broken(error))?;
-        Ok(packet)
+        // An announced length takes no memory before its bytes arrive.
+        let mut packet = Vec::new();
+        let read = (&mut self.stream).take(length as u64).read_to_end(&mut packet).await;
+        match read.map_err(|error| self.broken(error))? == length {
+            true => Ok(packet),
+            false => Err(self.broken(io::ErrorKind::UnexpectedEof.into())),
+        }
     }
 
     fn put_header(&mut self, length: usize) {
@@ -359,7 +379,7 @@ impl Wire {
             drop(self.flush().await);
             drop(self.stream.shutdown().await);
         };
-        drop(tokio::time::timeout(std::time::Duration::from_secs(1), closing).await);
+        drop(tokio::time::timeout(Duration::from_secs(1), closing).await);
     }
 }
 

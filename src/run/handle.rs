@@ -294,6 +294,13 @@ impl ManagerHandle for Office {
         })
     }
 
+    async fn try_proxy_logins(&self, cluster: &ClusterName, server: conclave_core::model::Listed) {
+        self.live.begin_proxy_trial(cluster, server, SystemClock.now());
+        while self.live.with_probes(cluster, |seen| seen.proxies.are_trying(SystemClock.now())) {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
+    }
+
     async fn entries(&self, cluster: &ClusterName) -> Entries {
         let group = self.group();
         let Some(cluster) = group.clusters.get(cluster) else { return Entries::new() };

@@ -16,6 +16,7 @@ pub(in crate::api) fn documents(view: &View, cluster: &ClusterName) -> Vec<Proxy
         transactions: report.transactions,
         unmovable: report.unmovable.clone(),
         unmovable_sessions: report.unmovable_sessions.clone(),
+        uncertain: Some(report.uncertain).filter(|it| *it > 0),
         cached_logins: report.cached_logins.clone(),
         silent_s: silence.map(|it| it.0 / 1_000_000),
     });

@@ -25,6 +25,9 @@ pub struct ProxyDocument {
     /// The first few of those writers. The proxy's own route `/sessions` lists all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unmovable_sessions: Vec<String>,
+    /// The further writers that have called a stored program or set a user variable. A switchover closes those whose state cannot be copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncertain: Option<u64>,
     /// The first few accounts, each with a driver, that use no TLS and have not sent their password. A new primary may refuse them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cached_logins: Vec<String>,

@@ -58,6 +58,7 @@ impl<D: ManagerHandle> Service<D> {
         })?;
         // An older proxy cannot repeat that field, and would be answered again and again.
         let prepares = report.prepared.is_some();
+        let proxy = report.name.clone();
         let Some(mut port) = self.handle.proxy_port(&name, report) else {
             return Err(ApiError::failed_precondition(format!(
                 "a cluster can have {} proxies at most",
@@ -85,6 +86,11 @@ impl<D: ManagerHandle> Service<D> {
                 }
                 continue;
             }
+            let (trial, foreign_locks) = self.handle.with_probes(&name, |seen| {
+                let (replicas, now) = (servers.len().saturating_sub(1) as u64, SystemClock.now());
+                let proxies = &seen.proxies;
+                (proxies.trial_for(&proxy, replicas, now), proxies.locks_beside(&proxy, now))
+            });
             let cut_off_ms = if let CutOff::StopAfter(limit) = cut_off {
                 Some(Millis(limit.0 / 1000))
             } else {
@@ -107,6 +113,8 @@ impl<D: ManagerHandle> Service<D> {
                     ssl_mode,
                     ssl_ca,
                     servers,
+                    trial,
+                    foreign_locks,
                 },
                 0,
             );

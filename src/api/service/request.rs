@@ -1,7 +1,7 @@
 //! Requests for a failover or a switchover, and their dry runs.
 
 use conclave_core::{
-    decide::{OperatorRequest, case::Case, rules::repair::tasks},
+    decide::{OperatorRequest, case::Case, rules::repair::tasks, view::place},
     model::{ClusterName, Millis, Refusal, ServerName, Switchover},
     state::{Command, GroupState},
 };
@@ -50,8 +50,18 @@ impl<D: ManagerHandle> Service<D> {
         self.handle.survey(&name).await;
         let view = self.handle.snapshot_of(&name).view;
         let run = rehearse(&view, &name, &request);
+        let best = run.ranking.iter().find(|it| it.against.is_empty()).map(|it| &it.server);
+        // A witness or a binlog server must not get the applications' passwords.
+        let candidate = request.wanted.as_ref().or(best);
+        let cluster = view.group.get(&name).filter(|it| {
+            it.attempt.is_none()
+                && candidate.is_some_and(|name| it.definition.server(name).is_some())
+        });
+        if let Some(place) = cluster.zip(candidate).and_then(|(it, server)| place(it, server)) {
+            self.handle.try_proxy_logins(&name, (&place.server).into()).await;
+        }
         let plan = PlanDocument {
-            proxies: build::proxy::documents(&view, &name),
+            proxies: build::proxy::documents(&self.handle.snapshot_of(&name).view, &name),
             ..build::plan_now(&view, &name, &run)
         };
         document(&plan, u8::from(!run.refusals.is_empty()))

@@ -29,5 +29,12 @@ pub(super) fn line(proxy: &ProxyDocument) -> String {
 
 /// [`line()`], and the sessions that a switchover would close.
 pub(super) fn with_sessions(proxy: &ProxyDocument) -> String {
-    line(proxy) + &proxy.unmovable_sessions.iter().map(|it| wrap("    ", 6, it)).collect::<String>()
+    let uncertain = proxy.uncertain.map(|count| {
+        format!(
+            "a switchover may close {count} more session(s) that have called a stored program or set a user variable, if it \
+             finds a lock, a temporary table or more than 1 MiB of variables"
+        )
+    });
+    let sessions = proxy.unmovable_sessions.iter().chain(&uncertain);
+    line(proxy) + &sessions.map(|it| wrap("    ", 6, it)).collect::<String>()
 }

@@ -101,7 +101,7 @@ pub use premise::{
     not_cloned,
 };
 pub use proxy::{
-    AckerPorts, Proxies, ProxyAnswer, ProxyReport, Routing, RoutingVersion, ServerTls,
+    AckerPorts, ClientLocks, LoginTrial, Proxies, ProxyAnswer, ProxyReport, Routing, RoutingVersion, ServerTls,
     UserVariables, Writes,
 };
 pub use published::{

@@ -1,10 +1,25 @@
 //! The messages between `conclave proxy` and the managers. The managers store none of them.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Serialize};
 
 use super::{Epoch, Listed, Micros, Millis, Mono, ServerName};
+
+/// The clients that hold a lock on each server, or have just lost one there. A client is a hash of its host and its account.
+pub type ClientLocks = BTreeMap<ServerName, BTreeSet<u32>>;
+
+/// A dry run's request that a proxy try its sessions' logins on the candidate.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginTrial {
+    pub id: u64,
+    pub server: Listed,
+    /// The connections that the other proxies and the replicas will need there.
+    pub other_connections: u64,
+}
 
 /// A proxy's state, as it reports it to every manager.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +39,11 @@ pub struct ProxyReport {
     pub unmovable: BTreeMap<String, u64>,
     /// The first few of those writers, each with its id, its account, its address and its reason.
     pub unmovable_sessions: Vec<String>,
+    /// The further writers that a switchover closes if it finds state in them that cannot be copied.
+    pub uncertain: u64,
+    pub locks: ClientLocks,
+    /// The last [`LoginTrial`] that the counts include. `None`: its version tries no logins.
+    pub tried: Option<u64>,
     /// The switchover for which all its movable writers wait between two transactions.
     pub holds: Option<Epoch>,
     /// The last switchover for which its idle writers have left the primary. `None`: its version does not prepare.
@@ -36,19 +56,25 @@ pub struct ProxyReport {
 
 /// The newest report of each proxy of one cluster, and its time.
 #[derive(Clone, Debug, Default)]
-pub struct Proxies(Arc<BTreeMap<String, (Mono, ProxyReport)>>);
+pub struct Proxies {
+    reports: Arc<BTreeMap<String, (Mono, ProxyReport)>>,
+    /// The start of the last dry run, and its candidate.
+    trial: Option<(Mono, Listed)>,
+}
 
 impl Proxies {
     /// A proxy reports twice a second. A switchover does not wait for one that has been silent for this long.
     const SILENT: Micros = Micros(3_000_000);
     /// Status lists a silent proxy for this long.
     const LISTED: Micros = Micros(600_000_000);
+    /// A dry run waits for the proxies' logins for this long.
+    const TRIAL: Micros = Micros(3_000_000);
     /// The most proxies of one cluster.
     pub const MOST: usize = 2048;
 
     /// `false`: the cluster has too many proxies, and the report is ignored.
     pub fn note(&mut self, report: ProxyReport, now: Mono) -> bool {
-        let all = Arc::make_mut(&mut self.0);
+        let all = Arc::make_mut(&mut self.reports);
         if report.has_stopped {
             all.remove(&report.name);
             return true;
@@ -66,7 +92,7 @@ impl Proxies {
 
     /// The proxies that status lists, each with the length of its silence if it is silent.
     pub fn listed(&self, now: Mono) -> impl Iterator<Item = (&ProxyReport, Option<Micros>)> {
-        let aged = self.0.values().map(move |(at, report)| (report, now.since(*at)));
+        let aged = self.reports.values().map(move |(at, report)| (report, now.since(*at)));
         aged.filter(|(_, age)| *age < Self::LISTED)
             .map(|(report, age)| (report, (age >= Self::SILENT).then_some(age)))
     }
@@ -74,6 +100,43 @@ impl Proxies {
     /// Whether a proxy is still taking its idle sessions off the primary for this switchover.
     pub(crate) fn are_preparing(&self, epoch: Epoch, now: Mono) -> bool {
         self.live(now).any(|it| it.prepared.is_some_and(|last| last != epoch))
+    }
+
+    /// Asks each proxy to try its sessions' logins on this server.
+    pub fn begin_trial(&mut self, server: Listed, now: Mono) {
+        self.trial = Some((now, server));
+    }
+
+    fn running_trial(&self, now: Mono) -> Option<&(Mono, Listed)> {
+        self.trial.as_ref().filter(|(began, _)| now.since(*began) < Self::TRIAL)
+    }
+
+    /// The request for this proxy, in a cluster with so many replicas.
+    pub fn trial_for(&self, proxy: &str, replicas: u64, now: Mono) -> Option<LoginTrial> {
+        let (began, server) = self.running_trial(now)?;
+        let others: u64 = self.live(now).filter(|it| it.name != proxy).map(|it| it.writers).sum();
+        Some(LoginTrial {
+            id: began.0,
+            server: server.clone(),
+            other_connections: others + replicas,
+        })
+    }
+
+    /// Whether a dry run must wait for a proxy's logins.
+    pub fn are_trying(&self, now: Mono) -> bool {
+        self.running_trial(now).is_some_and(|(began, _)| {
+            self.live(now).any(|it| it.tried.is_some_and(|last| last != began.0))
+        })
+    }
+
+    /// The locks that all other proxies report.
+    pub fn locks_beside(&self, proxy: &str, now: Mono) -> ClientLocks {
+        let mut all = ClientLocks::new();
+        let others = self.live(now).filter(|it| !it.locks.is_empty() && it.name != proxy);
+        for (server, clients) in others.flat_map(|it| &it.locks) {
+            all.entry(server.clone()).or_default().extend(clients);
+        }
+        all
     }
 
     /// The proxies for which a switchover waits.
@@ -166,6 +229,11 @@ pub struct ProxyAnswer {
     /// All servers of the cluster. An older manager sends none.
     #[serde(default)]
     pub servers: Vec<Listed>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial: Option<LoginTrial>,
+    /// The locks that the other proxies report.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub foreign_locks: ClientLocks,
 }
 
 /// The names of the user variables on one server.

@@ -50,7 +50,7 @@ pub struct Busy {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// Holds tables locked against readers or writers (`LOCK TABLES ... WRITE`).
+    /// Holds tables locked against readers or writers (`LOCK TABLES`, with `READ` or `WRITE`).
     Locks,
     /// Has a transaction open.
     Transaction,
@@ -68,7 +68,7 @@ impl Busy {
 impl fmt::Display for Busy {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.what {
-            Work::Locks => "has held LOCK TABLES ... WRITE",
+            Work::Locks => "has held a table lock, as from LOCK TABLES,",
             Work::Transaction => "has had a transaction open",
             Work::Statement => "has been running one statement",
         };

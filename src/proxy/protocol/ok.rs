@@ -7,7 +7,6 @@ use super::{Malformed, Reader, put_text, status::STATE_CHANGED};
 pub(crate) struct OkPacket<'a> {
     /// The bytes before the status.
     head: &'a [u8],
-    pub(crate) insert_id: u64,
     pub(crate) status: u16,
     pub(crate) warnings: u16,
     pub(crate) info: &'a [u8],
@@ -35,7 +34,8 @@ pub(crate) enum Change<'a> {
 impl<'a> OkPacket<'a> {
     pub(crate) fn parse(packet: &'a [u8]) -> Result<Self, Malformed> {
         let mut rest = Reader(packet);
-        let (_, _, insert_id) = (rest.u8()?, rest.number()?, rest.number()?);
+        // The first byte, the affected rows and the insert id.
+        _ = (rest.u8()?, rest.number()?, rest.number()?);
         let head = &packet[..packet.len() - rest.0.len()];
         let (status, warnings) = (rest.u16()?, rest.u16()?);
         let info = if rest.0.is_empty() { &[] } else { rest.text()? };
@@ -47,7 +47,7 @@ impl<'a> OkPacket<'a> {
             let change = Change::parse(block.u8()?, Reader(block.text()?))?;
             changes.push((change, &before[..before.len() - block.0.len()]));
         }
-        Ok(Self { head, insert_id, status, warnings, info, changes, is_eof: false })
+        Ok(Self { head, status, warnings, info, changes, is_eof: false })
     }
 
     pub(crate) fn parse_eof(packet: &'a [u8]) -> Result<Self, Malformed> {

@@ -10,10 +10,11 @@ use super::{
     snapshot::{Value, canonical},
 };
 use crate::{
-    backend::{Backend, Found},
+    backend::{Backend, Found, ROLLBACK},
     fault::{Fault, Refusal},
     inquiry::Inquiry,
-    protocol::command,
+    protocol::{command, status::AUTOCOMMIT},
+    route::Port,
     sql::{Effects, Unmovable, is_plain},
 };
 
@@ -25,8 +26,35 @@ const COUNTERS: [(&str, Unmovable); 3] = [
 ];
 
 impl Session<'_> {
-    /// Does nothing unless the session is between two transactions, and can move.
+    /// Reads the state of a session that is between two transactions, and can move.
     pub(super) async fn capture(&mut self) -> Result<(), Fault> {
+        self.capture_movable().await?;
+        // The client's other sessions must not outlive a lock that a stored program has taken in this one.
+        if self.port == Port::Writer
+            && self.state.unmovable().is_some()
+            && !self.state.holds_lock()
+            && std::mem::take(&mut self.state.has_called)
+        {
+            self.state.forget_results();
+            match self.ask("SELECT RELEASE_ALL_LOCKS() LIMIT 1").await {
+                Err(fault @ Fault::Answered(_)) if !fault.is_outage() => {}
+                found => self.check_released(&found?)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// The client must not go on in the belief that it holds a lock that the proxy has released.
+    fn check_released(&self, count: &Found) -> Result<(), Refusal> {
+        if count.value() == b"0" {
+            return Ok(());
+        }
+        self.entry.end_client();
+        self.shared.counters.lost.inc();
+        Err(Refusal::Unmovable(Unmovable::Lock.words()))
+    }
+
+    async fn capture_movable(&mut self) -> Result<(), Fault> {
         let unknown = Effects { works: true, ..Effects::default() };
         if self.state.is_uncertain() {
             self.run_own(command::PING, &[], &unknown).await?;
@@ -44,6 +72,10 @@ impl Session<'_> {
                 self.state.unmovable = Some(Unmovable::UnknownState)
             }
             found => self.state.unmovable = self.state.unmovable.or(found?),
+        }
+        // The server's lists are tables, and the session stays on this connection if the switchover is undone.
+        if self.state.status() & AUTOCOMMIT == 0 {
+            self.ask(ROLLBACK).await?;
         }
         self.note_lock();
         Ok(())
@@ -84,12 +116,8 @@ impl Session<'_> {
             .known
             .query("RELEASE_ALL_LOCKS()", self.backend.as_ref().is_some_and(|it| it.has_old_names));
         let found = self.ask(&sql).await?;
-        if found.value() != b"0" {
-            // The client must not go on in the belief that it holds the lock.
-            self.entry.end_client();
-            self.shared.counters.lost.inc();
-            return Err(Refusal::Unmovable(Unmovable::Lock.words()).into());
-        }
+        self.check_released(&found)?;
+        self.state.has_called = false;
         Ok(self
             .state
             .known

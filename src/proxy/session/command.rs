@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use tokio::time::{Instant, sleep_until};
+
 use super::{
     End, Session, restore,
     snapshot::spelled,
@@ -19,7 +21,8 @@ use crate::{
         status::{CURSOR_EXISTS, LAST_ROW_SENT},
     },
     registry::Victim,
-    route::{Route, Standing},
+    released::Watch,
+    route::{Port, Route, Standing},
     sql::{Effects, Unmovable},
     wire::Wire,
 };
@@ -95,11 +98,15 @@ impl Session<'_> {
         }
         let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
         self.note_lock();
+        if effects.uses_database || kind == command::INIT_DB {
+            self.note_login();
+        }
         let Err(fault) = relayed else {
             self.entry.set(self.activity());
             return Ok(());
         };
-        let is_in_doubt = matches!(fault, Fault::Refused(Refusal::Lost(_)));
+        let is_in_doubt =
+            matches!(fault, Fault::Refused(Refusal::Lost(_) | Refusal::Unacknowledged));
         self.shared.counters.lost.inc_by((fault.is_outage() || is_in_doubt).into());
         let is_lost = fault.is_outage() || matches!(fault, Fault::Refused(Refusal::Forgotten(_)));
         Err(if is_lost { End::Lost(fault) } else { End::Failed(fault) })
@@ -120,21 +127,6 @@ impl Session<'_> {
         Some([&[kind][..], &text].concat())
     }
 
-    /// Whether a client that repeats this command on a new connection could write twice.
-    fn may_have_committed(
-        &mut self,
-        packet: &[u8],
-        id: Option<u32>,
-        is_in_transaction: bool,
-    ) -> bool {
-        let sql = match packet[0] {
-            command::QUERY => Some(&packet[1..]),
-            command::EXECUTE => self.statements.get(id).and_then(|it| it.sql.as_deref()),
-            _ => return false,
-        };
-        sql.is_none_or(|it| self.state.may_commit(it, is_in_transaction))
-    }
-
     async fn relay(
         &mut self,
         packet: &mut Vec<u8>,
@@ -142,16 +134,6 @@ impl Session<'_> {
         effects: &Effects,
     ) -> Result<(), Fault> {
         let kind = packet[0];
-        if (effects.uses_insert_id || effects.calls) && self.state.lacks_insert_id() {
-            // Only the server knows whether an insert has generated an id on the new connection.
-            let found =
-                Box::pin(self.prepare_way(command::QUERY, b"SELECT LAST_INSERT_ID() <> 0 LIMIT 1"))
-                    .await?;
-            self.state.forget_results();
-            if found.value() == b"1" {
-                self.state.regain_insert_id();
-            }
-        }
         self.state.admit(effects)?;
         if names_statement {
             // The client counts the types as sent, even if the statement cannot be prepared again.
@@ -191,7 +173,9 @@ impl Session<'_> {
             .await
         {
             Err(fault)
-                if fault.is_outage() && self.may_have_committed(packet, id, is_in_transaction) =>
+                if fault.is_outage()
+                    && runs_statements
+                    && effects.may_commit(is_in_transaction) =>
             {
                 return Err(Refusal::Lost(fault.to_string()).into());
             }
@@ -213,9 +197,7 @@ impl Session<'_> {
         if let Some((server_id, parameters)) = outcome.prepared {
             let (sql, database) = (packet.split_off(1), self.state.known.database.clone());
             let effects = Arc::new(self.state.scan(&sql));
-            // Stored texts leave half of the memory to running commands.
-            let has_room = self.memory.is_none()
-                || self.shared.memory.available_permits() >= self.shared.settings.max_memory / 2;
+            let has_room = self.memory.is_none() || self.shared.memory.is_half_free();
             self.statements.insert(Statement {
                 sql: has_room.then_some(sql),
                 database,
@@ -244,9 +226,9 @@ impl Session<'_> {
                 let backend = self.backend.as_mut().ok_or(Fault::Replaced)?;
                 let server = backend.server.clone();
                 let is_gone = |route: &Route| route.standing(self.port, &server) == Standing::Gone;
-                Box::pin(self.shared.unless(is_gone, restore::start(backend, &mut self.state)))
-                    .await
-                    .unwrap_or(Err(Fault::Replaced))
+                let start = restore::start(backend, &mut self.state, false);
+                let started = Box::pin(self.shared.unless(is_gone, start)).await;
+                started.unwrap_or(Err(Fault::Replaced)).map(drop)
             }
             // An error packet carries no changes. MySQL reports those of a procedure in its next OK packet, and MariaDB does not.
             _ if effects.calls
@@ -275,7 +257,14 @@ impl Session<'_> {
         own_id: u32,
         effects: &Effects,
     ) -> Result<Outcome, Fault> {
-        let Backend { wire, server, .. } = self.backend.as_mut().ok_or(Fault::Replaced)?;
+        let Backend { wire, server, is_mariadb, .. } =
+            self.backend.as_mut().ok_or(Fault::Replaced)?;
+        let is_watched = *is_mariadb
+            && self.port == Port::Writer
+            && self.credentials.secret.is_some()
+            && (effects.writes || effects.calls_function || effects.ends_transaction);
+        let server = &*server;
+        let watch = is_watched.then(|| Watch::new(self.shared, server, &self.credentials));
         let has_eof = !self.credentials.login.has(crate::protocol::handshake::DEPRECATE_EOF);
         let reply = Reply::to(packet, has_eof).ok_or(Fault::Malformed)?;
         let (port, is_wanted) = (self.port, wanted(&self.credentials.login, &self.state));
@@ -285,7 +274,7 @@ impl Session<'_> {
         };
         let work = async {
             wire.command(packet).await?;
-            forward((wire, &mut self.client), reply, own_id, note).await
+            forward((wire, &mut self.client), reply, (own_id, watch), note).await
         };
         let is_gone = |route: &Route| route.standing(port, server) == Standing::Gone;
         tokio::select! {
@@ -448,18 +437,24 @@ impl Session<'_> {
 async fn forward(
     (server, client): (&mut Wire, &mut Wire),
     mut reply: Reply,
-    own_id: u32,
+    (own_id, mut watch): (u32, Option<Watch<'_>>),
     mut note: impl FnMut(&OkPacket<'_>) -> Vec<u8>,
 ) -> Result<Outcome, Fault> {
     let mut outcome = Outcome::default();
     while !reply.is_over() {
         let Some(frame) = server.peek() else {
             client.flush().await?;
+            let due = watch.as_ref().and_then(|it| it.due);
             tokio::select! {
                 biased;
                 read = server.fill() => read?,
                 // The server then ends a statement that waits for a lock.
                 fault = client.closed() => return Err(fault),
+                () = async { sleep_until(due.unwrap_or_else(Instant::now)).await }, if due.is_some() => {
+                    if let Some(watch) = &mut watch {
+                        Box::pin(watch.begin()).await;
+                    }
+                }
             }
             continue;
         };
@@ -478,6 +473,9 @@ async fn forward(
         };
         match reply.take(&packet)? {
             Packet::Ok(ok) => {
+                if let Some(watch) = watch.as_mut().filter(|it| it.due.is_none()) {
+                    Box::pin(watch.check()).await?;
+                }
                 outcome.status = ok.status;
                 packet = note(&ok);
             }

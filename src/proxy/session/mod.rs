@@ -12,13 +12,10 @@ pub(crate) mod statements;
 #[cfg(test)]
 mod tests;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use conclave_core::model::{Epoch, Listed, ServerName};
-use tokio::{
-    sync::OwnedSemaphorePermit,
-    time::{Instant, timeout},
-};
+use tokio::time::{Instant, timeout};
 
 pub(crate) use self::moving::first_server;
 use self::{routes::Routes, state::State, statements::Statements};
@@ -27,6 +24,7 @@ use crate::{
     backend::{Backend, greeted},
     fault::{Fault, Refusal, Side},
     login::{self, Credentials},
+    memory::{Metered, Share},
     protocol::{
         FULL_FRAME,
         handshake::{COMPRESS, LOGIN_PACKET, Login, asks_for_tls},
@@ -36,6 +34,7 @@ use crate::{
     route::Port,
     shared::Shared,
     sql::Effects,
+    trial::Account,
     wire::{CHUNK, Stream, Wire},
 };
 
@@ -69,7 +68,9 @@ struct Session<'a> {
     transaction_in: Option<Epoch>,
     passed: Option<Epoch>,
     /// The share of `--max-memory` that the present command takes.
-    memory: Option<OwnedSemaphorePermit>,
+    memory: Option<Share>,
+    /// The server's `init_connect` may write, and then fails on a replica.
+    writes_at_login: bool,
 }
 
 /// Why a session ends.
@@ -103,9 +104,10 @@ pub(crate) async fn serve(
     stream: Box<dyn Stream>,
     mut peer: Peer,
 ) {
+    let (stream, login_memory) = Metered::new(stream, &shared.memory);
     // Rare and large futures are boxed, so that an idle session takes little memory.
     let Some((client, credentials)) =
-        Box::pin(greet(shared, (port, entry.id), stream, &mut peer)).await
+        Box::pin(greet(shared, (port, entry.id), Box::new(stream), &mut peer)).await
     else {
         return;
     };
@@ -129,11 +131,19 @@ pub(crate) async fn serve(
         transaction_in: None,
         passed: None,
         memory: None,
+        writes_at_login: false,
     };
-    let Err(end) = session.run().await;
-    let Session { client, backend, mut entry, .. } = session;
+    let established = Box::pin(session.establish(None)).await;
+    drop(login_memory);
+    let Err(end) = match established {
+        Ok(()) => session.run().await,
+        Err(end) => Err(end),
+    };
+    let Session { client, backend, mut entry, state, .. } = session;
     if matches!(end, End::Left | End::Failed(Fault::Broken(Side::Client, _))) {
         entry.set_lock(None);
+    } else if state.may_hide_state() {
+        entry.lose_unknown_state();
     }
     let last = match end {
         End::Lost(fault) => {
@@ -210,6 +220,7 @@ async fn greet(
                 Err(Refusal::NeedsTls.into())
             }
             Ok(login) => Ok(Credentials::new(shared, login, greeting.nonce, *peer)),
+            Err(Fault::Refused(Refusal::TooLarge(_))) => Err(Fault::Malformed),
             Err(fault) => Err(fault),
         };
         match credentials {
@@ -225,7 +236,6 @@ async fn greet(
 
 impl Session<'_> {
     async fn run(&mut self) -> Result<std::convert::Infallible, End> {
-        Box::pin(self.establish(None)).await?;
         self.client.compression = self.credentials.login.has(COMPRESS).then(Box::default);
         loop {
             self.idle().await?;
@@ -240,7 +250,6 @@ impl Session<'_> {
         }
     }
 
-    /// A command of several frames takes the memory for the largest one at once, so that no two wait for each other.
     async fn read_command(&mut self) -> Result<Vec<u8>, Fault> {
         let (Shared { settings, memory, .. }, stalled) = (self.shared, |_| Refusal::Stalled);
         let length = loop {
@@ -250,23 +259,25 @@ impl Session<'_> {
                 None => timeout(READ, self.client.fill()).await.map_err(stalled)??,
             }
         };
-        if length > CHUNK {
-            self.memory = timeout(settings.wait, memory.clone().acquire_many_owned(length as u32))
-                .await
-                .ok()
-                .and_then(Result::ok);
-            if self.memory.is_none() {
-                // A client reads the error only after it has sent all.
-                drop(timeout(READ, self.client.read(0)).await);
-                return Err(Refusal::NoMemory.into());
-            }
-        }
-        let patience = READ * length.div_ceil(64 << 20).max(1) as u32;
-        let read = self.client.read_into(Vec::with_capacity(length), settings.max_packet);
+        self.memory = (length > CHUNK).then(|| memory.share());
+        let room = self.memory.as_mut().map(|it| (it, settings.wait));
+        let waiting = if room.is_some() { settings.wait } else { Duration::ZERO };
+        let patience = READ * length.div_ceil(64 << 20).max(1) as u32 + waiting;
+        let read = self.client.read_within(settings.max_packet, room);
         let mut packet = timeout(patience, read).await.map_err(stalled)??;
         packet.shrink_to_fit();
-        self.memory = self.memory.take().and_then(|mut all| all.split(packet.len()));
+        self.memory.iter_mut().for_each(|it| it.shrink_to(packet.len()));
         Ok(packet)
+    }
+
+    /// Lets a dry run try this session's login.
+    fn note_login(&self) {
+        let credentials = self.credentials.copy(&self.state.known.database);
+        let (since, writes_at_login) = (self.began, self.writes_at_login);
+        self.entry.set_account(
+            credentials
+                .map(|credentials| Arc::new(Account { credentials, since, writes_at_login })),
+        );
     }
 
     /// Lets a server decide the login. `begun` is a connection on which that login has begun.
@@ -276,9 +287,12 @@ impl Session<'_> {
         self.note_lock();
         self.acquire(&Effects::default(), begun).await?;
         (self.is_established, self.began) = (true, Instant::now());
-        let Credentials { login, awaits_fast_ok, .. } = &self.credentials;
+        let login = &self.credentials.login;
         let (user, process) = (login.user.clone(), login.attribute(b"_pid").to_vec());
         self.entry.introduce(Client { peer: Some(self.peer), user, process });
+        self.note_login();
+        self.note_lock();
+        let Credentials { login, awaits_fast_ok, .. } = &self.credentials;
         if *awaits_fast_ok {
             self.client.queue(&[1, 3]);
         }

@@ -118,6 +118,7 @@ impl Session<'_> {
         let server = self.backend.as_ref().map(|it| &it.server);
         self.entry
             .set_lock(server.filter(|_| self.state.holds_lock() || self.state.may_hide_lock()));
+        self.entry.set_uncertain(self.state.may_prove_unmovable());
     }
 
     /// Waits for the client's next command, and follows the route meanwhile.
@@ -279,21 +280,11 @@ impl Session<'_> {
     ) -> Result<Backend, Fault> {
         let Self { shared, port, credentials, state, .. } = self;
         let open = async {
-            let log_in =
-                || Backend::open(shared, (*port, server), credentials, &state.known.database);
-            let mut backend = match credentials.secret.as_ref().filter(|_| self.is_established) {
-                Some(secret) => {
-                    let place = format!(
-                        "{} {:?}",
-                        server.name,
-                        route.routing.as_ref().map(|it| it.version.epoch)
-                    );
-                    shared
-                        .passwords
-                        .repeat((&credentials.login.user, secret), &place, log_in)
-                        .await?
-                }
-                None => log_in().await?,
+            let database = &state.known.database;
+            let mut backend = if self.is_established && credentials.secret.is_some() {
+                credentials.log_in_again(shared, (*port, server), database, &shared.round()).await?
+            } else {
+                Backend::open(shared, (*port, server), credentials, database).await?
             };
             if *port == Port::Reader && self.needs_its_rows() {
                 let primary = route
@@ -363,7 +354,9 @@ impl Session<'_> {
             }
             None => self.open((route, server), end).await?,
         };
-        let Self { shared, port, client, credentials, state, is_established, .. } = self;
+        let Self {
+            shared, port, client, credentials, state, is_established, writes_at_login, ..
+        } = self;
         let may_be_read_only = *port == Port::Writer
             && (route.is_unconfirmed || self.failed.as_ref() == Some(&server.name));
         let mut dialogue = Dialogue { shared, client, backend: &mut backend, credentials };
@@ -380,8 +373,8 @@ impl Session<'_> {
                 return Err(Fault::ReadOnly);
             }
             if !*is_established {
-                dialogue.check_transport().await?;
-                restore::start(dialogue.backend, state).await?;
+                dialogue.check_transport(*port).await?;
+                *writes_at_login = restore::start(dialogue.backend, state, true).await?;
             }
             Ok(())
         };
@@ -457,7 +450,12 @@ impl Session<'_> {
         let lacks =
             self.state.detach().err().or(is_in_use.then_some("an open cursor or long data"));
         match lacks.filter(|_| self.is_established || self.credentials.secret.is_none()) {
-            None => Ok(self.disconnect()),
+            None => {
+                if self.is_established && !self.state.is_captured() {
+                    self.entry.survive_crash();
+                }
+                Ok(self.disconnect())
+            }
             Some(words) => {
                 self.shared.counters.lost.inc();
                 Err(Refusal::Unmovable(words))

@@ -87,8 +87,9 @@ impl Value {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Snapshot {
     pub(super) database: Vec<u8>,
-    /// The account and its active roles.
     account: Vec<u8>,
+    /// The result of `CURRENT_ROLE()`; empty: no role is active.
+    pub(super) roles: Vec<u8>,
     pub(super) insert_id: u64,
     /// In this order a character set comes before its collation, and `max_join_size` before `sql_big_selects`.
     pub(super) system: BTreeMap<String, Value>,
@@ -101,6 +102,7 @@ impl Default for Snapshot {
         Self {
             database: Vec::new(),
             account: Vec::new(),
+            roles: Vec::new(),
             insert_id: 0,
             system: ALWAYS.map(|it| (it.to_owned(), Value::Unknown)).into(),
             user: BTreeMap::new(),
@@ -136,7 +138,7 @@ impl Snapshot {
 
     /// The query for all values, after the expression `first`. The session's character set does not change a binary result.
     pub(super) fn query(&self, first: &str, has_old_names: bool) -> String {
-        let account = "CONCAT_WS(' ', CURRENT_USER() /*!80000 , NULLIF(CURRENT_ROLE(), 'NONE') */ /*M! , CURRENT_ROLE() */)";
+        let account = "CONCAT_WS(x'00', CURRENT_USER() /*!80000 , NULLIF(CURRENT_ROLE(), 'NONE') */ /*M! , CURRENT_ROLE() */)";
         let system =
             self.system.keys().map(|it| format!("@@session.{}", spelled(it, has_old_names)));
         let texts = [first, "DATABASE()", account, "LAST_INSERT_ID()"]
@@ -153,8 +155,10 @@ impl Snapshot {
     pub(super) fn read(&self, found: &Found) -> Result<Self, Malformed> {
         let (mut row, mut out) = (Reader(found.rows.first().ok_or(Malformed)?), self.clone());
         row.value()?;
-        (out.database, out.account) =
-            (row.value()?.unwrap_or_default().into(), row.value()?.unwrap_or_default().into());
+        out.database = row.value()?.unwrap_or_default().into();
+        let mut account = Reader(row.value()?.unwrap_or_default());
+        out.account = account.until_zero().into();
+        out.roles = account.0.into();
         out.insert_id = plain(row.value()?)?.parse().map_err(|_| Malformed)?;
         for value in out.system.values_mut() {
             *value = row.value()?.map_or(Value::Null, |it| Value::Text(it.into()));
@@ -194,7 +198,7 @@ impl Snapshot {
     ) -> Vec<(String, Option<String>)> {
         let fixed = [
             (self.database != other.database, "default database"),
-            (self.account != other.account, "account and roles"),
+            (self.account != other.account || self.roles != other.roles, "account and roles"),
         ];
         let mut out: Vec<(String, Option<String>)> =
             fixed.into_iter().filter(|it| it.0).map(|it| (it.1.into(), None)).collect();

@@ -66,6 +66,10 @@ pub(super) struct State {
     has_role: bool,
     /// Since the last capture, the session may have got a lock or a variable without the proxy's knowledge.
     may_hide_state: bool,
+    /// Since the last search for a lock, a statement has named a stored program or `GET_LOCK`.
+    pub(super) has_called: bool,
+    /// The server runs `init_connect`, so the next connection may begin with user variables.
+    has_init_connect: bool,
     /// Since the last capture, a stored program may have changed any state.
     has_run_unseen: bool,
     /// The server has also reported a change that no statement explains.
@@ -75,7 +79,6 @@ pub(super) struct State {
     /// The session may have read or written rows.
     pub(super) has_worked: bool,
     has_warnings: bool,
-    has_insert_id: bool,
     /// The last reply was an error, which carries no status.
     has_failed: bool,
     /// The last reply has ended with an EOF packet, which carries no changes.
@@ -94,7 +97,6 @@ pub(super) struct State {
 #[derive(Default)]
 struct Forgotten {
     previous: bool,
-    insert_id: bool,
     found_rows: bool,
     warnings: bool,
     /// After a move: the only sequences whose last values the server knows.
@@ -118,6 +120,7 @@ impl State {
         let (has_role, database) = (self.has_role, std::mem::take(&mut self.known.database));
         *self = Self {
             has_role,
+            has_init_connect: self.has_init_connect,
             unmovable: has_role
                 .then_some(Unmovable::Role)
                 .or(self.unmovable.filter(|it| *it == Unmovable::Login)),
@@ -130,15 +133,6 @@ impl State {
         PARSING.map(|it| self.known.get(it)).join(&0)
     }
 
-    /// Whether a crash has lost `LAST_INSERT_ID()`, and no later value is known.
-    pub(super) fn lacks_insert_id(&self) -> bool {
-        self.forgotten.insert_id
-    }
-
-    pub(super) fn regain_insert_id(&mut self) {
-        self.forgotten.insert_id = false;
-    }
-
     pub(super) fn scan(&self, text: &[u8]) -> Effects {
         let charset = if text.is_ascii() { &[] } else { self.known.get("character_set_client") };
         sql::scan(&sql::without_trail_bytes(text, charset), self.status & NO_BACKSLASH_ESCAPES == 0)
@@ -147,6 +141,20 @@ impl State {
     /// Whether only the server's lists can show which state the session has.
     pub(super) fn is_in_doubt(&self) -> bool {
         self.has_run_unseen
+    }
+
+    /// Whether a stored program may have left state that the server has not reported.
+    pub(super) fn may_hide_state(&self) -> bool {
+        self.may_hide_state
+    }
+
+    /// Whether a capture may find state that keeps the session on its server.
+    pub(super) fn may_prove_unmovable(&self) -> bool {
+        self.has_run_unseen || !self.is_captured && !self.known.user.is_empty()
+    }
+
+    pub(super) fn status(&self) -> u16 {
+        self.status
     }
 
     pub(super) fn unmovable(&self) -> Option<Unmovable> {
@@ -175,11 +183,6 @@ impl State {
         sql::softened(text, &masked, self.status & NO_BACKSLASH_ESCAPES == 0)
     }
 
-    pub(super) fn may_commit(&self, text: &[u8], is_in_transaction: bool) -> bool {
-        let text = sql::without_trail_bytes(text, self.known.get("character_set_client"));
-        sql::may_commit(&text, self.status & NO_BACKSLASH_ESCAPES == 0, is_in_transaction)
-    }
-
     pub(super) fn would_begin_transaction(&self, effects: &Effects) -> bool {
         effects.begins_transaction || self.status & AUTOCOMMIT == 0
     }
@@ -204,7 +207,7 @@ impl State {
 
     /// Checks a command before it is sent.
     pub(super) fn admit(&self, effects: &Effects) -> Result<(), Refusal> {
-        let Forgotten { previous, insert_id, found_rows, warnings, ref sequences } = self.forgotten;
+        let Forgotten { previous, found_rows, warnings, ref sequences } = self.forgotten;
         let reasons = [
             (
                 sequences.as_ref().is_some_and(|known| {
@@ -218,7 +221,6 @@ impl State {
                     || warnings && effects.reads_warnings,
                 "the row count and the warnings of its last statement",
             ),
-            (insert_id && (effects.uses_insert_id || effects.calls), "its LAST_INSERT_ID()"),
         ];
         reasons
             .into_iter()
@@ -278,19 +280,31 @@ impl State {
         self.unmovable = self.unmovable.or(effects.unmovable);
         self.named_locks = self.named_locks.saturating_add(effects.locks.max(0));
         self.may_hide_state |= effects.takes_lock
-            || effects.calls
+            || effects.may_run_program()
+            || effects.uses_insert_id
+            || effects.sets_insert_id
             || effects.changes_tracking && (effects.works || effects.uses_database);
-        self.has_run_unseen |= effects.calls;
+        self.has_run_unseen |= effects.calls || effects.calls_function;
+        self.has_called |= effects.calls || effects.calls_function || effects.takes_lock;
         self.may_have_locked |= effects.calls || effects.takes_lock;
         self.has_other_lock |= effects.unmovable == Some(Unmovable::Lock);
         self.has_role |= effects.unmovable == Some(Unmovable::Role);
         self.has_savepoint |= effects.has_savepoint == Some(true);
-
-        self.has_insert_id |= effects.uses_insert_id || effects.sets_insert_id;
         self.tracks |= effects.changes_tracking;
         self.reads_previous |= effects.reads_previous;
         self.expects_reader = effects.counts_rows || self.reads_previous;
         effects.user_variables.iter().for_each(|it| self.add_user_variable(it));
+    }
+
+    /// Notes the server's `init_connect`, which has run before the server reported any change.
+    pub(super) fn note_init_connect(&mut self, effects: &Effects) {
+        // A move gives the session its roles again.
+        let unmovable = effects.unmovable.filter(|it| *it != Unmovable::Role);
+        self.begin(&Effects { unmovable, ..effects.clone() });
+        self.has_unexplained = self.has_run_unseen;
+        // Otherwise a switchover would read every session inside its hold.
+        self.may_have_locked = effects.takes_lock;
+        (self.has_init_connect, self.has_worked) = (true, false);
     }
 
     /// Notes the end of the statements.
@@ -324,7 +338,6 @@ impl State {
         (self.status, self.has_failed, self.may_have_unreported) = (ok.status, false, ok.is_eof);
         self.expects_reader |= ok.warnings > 0;
         self.has_warnings |= ok.warnings > 0;
-        self.has_insert_id |= ok.insert_id != 0;
 
         for (change, _) in &ok.changes {
             match *change {
@@ -375,10 +388,9 @@ impl State {
 
     /// Takes the values that were read for a move.
     pub(super) fn capture(&mut self, known: Snapshot) {
-        self.has_insert_id |= known.insert_id != 0;
         (self.has_unexplained, self.may_have_locked) = (false, false);
         self.start(known, self.status);
-        self.known.user.retain(|_, literal| literal != "NULL");
+        self.known.user.retain(|_, literal| self.has_init_connect || literal != "NULL");
         (self.is_captured, self.may_hide_state, self.has_run_unseen) =
             (!self.is_unlogged, false, false);
     }
@@ -398,8 +410,6 @@ impl State {
         self.forget_results();
         self.forgotten.sequences = Some(Vec::new());
         if !self.is_captured {
-            self.forgotten.insert_id |= self.has_insert_id;
-            self.known.insert_id = 0;
             self.set(
                 "autocommit",
                 Value::Text(if self.status & AUTOCOMMIT == 0 { "0" } else { "1" }.into()),
@@ -430,13 +440,16 @@ mod tests {
 
     #[test]
     fn session_survives_a_crash_only_if_all_its_state_is_known() {
-        assert!(after(&[("INSERT INTO t VALUES (1)", OK)]).detach().is_ok());
+        assert!(after(&[("SELECT 1, NOW()", OK), ("ROLLBACK", OK)]).detach().is_ok());
         let changed = b"\0\0\0\x02\x40\0\0\0\x03\x02\x011";
         for command in [
             ("BEGIN", &b"\0\0\0\x03\0\0\0"[..]),
             ("SET @a = 1", changed),
             ("CALL p()", OK),
-            ("DO f()", changed),
+            ("SELECT f()", OK),
+            ("SELECT * FROM maybe_a_view", OK),
+            ("INSERT INTO maybe_with_a_trigger VALUES (1)", OK),
+            ("DO LAST_INSERT_ID(7)", OK),
         ] {
             assert!(after(&[command]).detach().is_err(), "{command:?}");
         }
@@ -454,13 +467,17 @@ mod tests {
     }
 
     #[test]
-    fn insert_id_that_a_crash_has_lost_gives_an_error() {
-        let (insert, read) = (b"\0\x01\x07\x02\0\0\0", scan(b"SELECT LAST_INSERT_ID()", true));
-        let mut state = after(&[("INSERT INTO t VALUES ()", insert)]);
-        state.detach().unwrap();
-        assert!(state.admit(&read).is_err());
-        state.regain_insert_id();
-        assert!(state.admit(&read).is_ok());
+    fn state_from_init_connect_counts_like_that_from_a_statement() {
+        for (sql, why) in [
+            ("CREATE TEMPORARY TABLE t (a INT)", Some(Unmovable::TemporaryTable)),
+            ("DO GET_LOCK(UUID(), 0)", Some(Unmovable::Lock)),
+            ("SET ROLE ALL; SET @tenant = 7", None),
+        ] {
+            let mut state = after(&[]);
+            state.note_init_connect(&scan(sql.as_bytes(), true));
+            assert_eq!(state.unmovable(), why);
+            assert!(state.detach().is_err(), "{sql}");
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::{protocol::Reader, sql::Effects};
+use crate::{memory::Share, protocol::Reader, sql::Effects};
 
 /// MariaDB's clients name the last prepared statement so.
 const LAST: u32 = u32::MAX;
@@ -27,7 +27,7 @@ pub(crate) struct Statement {
     /// The server holds long data or an open cursor.
     pub(crate) is_in_use: bool,
     /// The share of `--max-memory` that a large text takes.
-    pub(crate) _memory: Option<tokio::sync::OwnedSemaphorePermit>,
+    pub(crate) _memory: Option<Share>,
 }
 
 impl Statement {

@@ -54,11 +54,14 @@ async fn play(mut wire: Wire, value: &str, log: Log) -> Result<(), Fault> {
                 )
             )],
             _ if sql.ends_with("-- crash") => return Ok(()),
-            count if sql.starts_with("SELECT CAST") => ["0", "", "app", "0"]
-                .into_iter()
-                .chain([value].repeat(count))
-                .map(Into::into)
-                .collect(),
+            count if sql.starts_with("SELECT CAST") => {
+                [if sql.contains("init_connect") { "" } else { "0" }]
+                    .into_iter()
+                    .chain(["", "app", "0"])
+                    .chain([value].repeat(count))
+                    .map(Into::into)
+                    .collect()
+            }
             _ => {
                 lock(&log).extend(sql.starts_with("DO").then(|| sql.trim().to_owned()));
                 wire.send(if sql == "BEGIN" { b"\0\0\0\x03\0\0\0" } else { OK }).await?;
@@ -212,8 +215,9 @@ async fn large_command_needs_memory_and_a_small_one_does_not() {
     let rig = Rig::new();
     rig.promote("1").await;
     let (mut client, large) = (rig.client().await, format!("DO 1{}", " ".repeat(CHUNK)));
-    assert_eq!(run(&mut client, &large).await, 0);
-    let _all = rig.0.memory.acquire_many(1 << 20).await.unwrap();
+    assert_eq!([run(&mut client, &large).await, run(&mut client, "DO 1").await], [0, 0]);
+    let mut all = rig.0.memory.share();
+    assert!(all.take(1 << 20, 0));
     assert_eq!([run(&mut client, "DO 1").await, run(&mut client, &large).await], [0, 1041]);
 }
 
@@ -266,6 +270,7 @@ async fn lost_server_ends_the_connection_without_a_packet_unless_a_write_is_in_d
     for (first, sql, error) in [
         ("DO 1", "SELECT 1", CLOSED),
         ("DO 1", "DELETE FROM t", 1158),
+        ("DO 1", "SELECT * FROM maybe_a_view", 1158),
         ("BEGIN", "SELECT 1", CLOSED),
         ("BEGIN", "COMMIT", 1158),
     ] {
@@ -282,6 +287,8 @@ async fn session_does_not_outlive_a_lock_that_its_client_still_counts_on() {
         ("DO GET_LOCK('a', 0)", CLOSED),
         ("DO GET_LOCK('a', 0), RELEASE_LOCK('b')", CLOSED),
         ("CALL p()", CLOSED),
+        ("SELECT claim()", CLOSED),
+        ("UPDATE t SET a = 1", CLOSED),
     ] {
         let rig = Rig::new();
         rig.promote("1").await;

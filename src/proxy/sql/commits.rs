@@ -1,6 +1,8 @@
-//! Tells whether a command whose reply was lost can have committed a write. In doubt it can.
+//! Tells whether a command can write, or run a stored program. In doubt it can.
 
-use super::{Keyword, Token, Tokens};
+use std::{collections::HashSet, sync::LazyLock};
+
+use super::{Effects, Keyword};
 
 /// The keywords and built-in functions that precede a bracket in ordinary queries. Any other name may be a stored function.
 const BUILT_IN: &str = "abs adddate addtime aes_decrypt aes_encrypt against all and any any_value as ascii avg between bin \
@@ -22,69 +24,75 @@ const BUILT_IN: &str = "abs adddate addtime aes_decrypt aes_encrypt against all 
     union unix_timestamp upper user using utc_date utc_time utc_timestamp uuid uuid_short uuid_to_bin variance version week \
     weekday weekofyear when where xor year yearweek";
 
-/// A write counts inside a transaction too, because its table may not roll back.
-pub(crate) fn may_commit(sql: &[u8], has_escapes: bool, is_in_transaction: bool) -> bool {
-    let mut tokens = Tokens { sql, at: 0, has_escapes, has_hint: false };
-    // The last word, its end, and whether a schema precedes it.
-    let (mut verb, mut last) = (None::<Keyword>, (Keyword::default(), 0, false));
-    while let Some(token) = tokens.next() {
-        let commits = match token {
-            Token::Sign(b';') => {
-                verb = None;
-                false
-            }
-            Token::Sign(b'(') => {
-                let (name, end, has_schema) = last;
-                let gap = sql[end..tokens.at - 1].trim_ascii();
-                let is_call = verb.is_some() && (gap.is_empty() || gap.starts_with(b"/*"));
-                let is_built_in =
-                    || !has_schema && BUILT_IN.split(' ').any(|it| it.as_bytes() == name.bytes());
-                is_call && !is_built_in()
-            }
-            Token::Word(word) => {
-                let keyword = Keyword::of(word);
-                let follows_for = last.0.bytes() == b"for";
-                let before = sql[last.1..].trim_ascii_start().strip_prefix(b".");
-                let has_schema = before.is_some_and(|it| !it.trim_ascii_start().starts_with(b"*"));
-                last = (keyword, tokens.at, has_schema);
-                match (verb.get_or_insert(keyword).bytes(), keyword.bytes()) {
-                    (b"set", b"password" | b"role" | b"statement") | (b"begin", b"atomic") => true,
-                    (b"set", b"autocommit") | (b"begin" | b"start", _) => is_in_transaction,
-                    (b"with", b"update" | b"delete") => !follows_for,
+static NAMES: LazyLock<HashSet<&[u8]>> =
+    LazyLock::new(|| BUILT_IN.split(' ').map(str::as_bytes).collect());
 
-                    (
-                        b"select" | b"with" | b"table" | b"show" | b"describe" | b"desc"
-                        | b"explain",
-                        _,
-                    ) => false,
-                    (b"do" | b"set" | b"use" | b"savepoint" | b"release" | b"rollback", _) => false,
-                    _ => true,
-                }
-            }
-            Token::Sign(_) | Token::UserVariable(_) => false,
-        };
-        if commits {
-            return true;
+/// Whether a bracket may belong to a stored function. `name` is the word before the bracket, or empty. `lead` is the text
+/// up to the end of that word, from the token before it. `gap` is the text between the word and the bracket.
+pub(super) fn is_stored_function(lead: &[u8], name: &[u8], gap: &[u8]) -> bool {
+    let gap = gap.trim_ascii();
+    // With `ANSI_QUOTES`, a name can look like a text.
+    if gap.ends_with(b"\"") {
+        return true;
+    }
+    let is_call = gap.is_empty()
+        || gap.starts_with(b"#")
+        || [b"/*", b"*/", b"--"].iter().any(|it| gap.starts_with(*it));
+    let after_dot = lead.trim_ascii_start().strip_prefix(b".");
+    let has_schema = after_dot.is_some_and(|it| !it.trim_ascii_start().starts_with(b"*"));
+    is_call && !name.is_empty() && (has_schema || !NAMES.contains(Keyword::of(name).bytes()))
+}
+
+impl Effects {
+    /// Notes a word of a statement that begins with `verb`.
+    pub(super) fn note_write(&mut self, verb: &[u8], word: &[u8]) {
+        match (verb, word) {
+            (b"set", b"password" | b"role")
+            | (b"begin", b"atomic")
+            | (b"with", b"update" | b"delete")
+            | (b"select" | b"with", b"outfile" | b"dumpfile") => self.writes = true,
+            (b"set", b"autocommit") | (b"begin" | b"start", _) => self.ends_transaction = true,
+            (b"select" | b"with" | b"show" | b"do" | b"set", b"from" | b"table")
+            | (b"table" | b"describe" | b"desc" | b"explain", _) => self.reads_table = true,
+            (b"select" | b"with" | b"show" | b"do" | b"set", _)
+            | (b"use" | b"savepoint" | b"release" | b"rollback", _) => {}
+            _ => self.writes = true,
         }
     }
-    false
+
+    /// Any table may be a view that calls a function, or have a trigger.
+    pub(crate) fn may_run_program(&self) -> bool {
+        self.writes || self.calls_function || self.reads_table
+    }
+
+    /// Whether a client that repeats this command on a new connection could write twice. A write counts inside a
+    /// transaction too, because its table may not roll back.
+    pub(crate) fn may_commit(&self, is_in_transaction: bool) -> bool {
+        self.may_run_program()
+            || !self.advanced.is_empty()
+            || self.ends_transaction && is_in_transaction
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::sql::scan;
 
     #[test]
-    fn only_reads_and_changes_of_the_session_cannot_have_committed() {
+    fn only_statements_without_a_table_or_a_stored_function_cannot_have_committed() {
         for (sql, alone, in_transaction) in [
-            ("SELECT COUNT(*), t.a * (1 + b) FROM t WHERE a IN (1) AND (b = 'f(')", false, false),
+            ("SELECT SLEEP(1), 2 * (1 + 3) IN (1) AND (4 = 'f(')", false, false),
             ("(SELECT 1) UNION (SELECT 2); SET NAMES utf8mb4", false, false),
-            ("WITH c AS (SELECT 1) SELECT * FROM c FOR UPDATE", false, false),
-            ("WITH c AS (SELECT 1) DELETE FROM t", true, true),
-            ("SELECT t.* FROM (SELECT 1) t", false, false),
+            ("SELECT * FROM maybe_a_view", true, true),
+            ("SET @a = (SELECT 1 FROM v)", true, true),
+            ("TABLE v", true, true),
             ("SELECT next_number ()", true, true),
             ("SELECT shop.`max`(1)", true, true),
+            ("SELECT \"next_number\"()", true, true),
+            ("SELECT NEXT VALUE FOR s", true, true),
+            ("SELECT 1 INTO OUTFILE 'f'", true, true),
             ("SELECT 1; UPDATE t SET a = 1", true, true),
+            ("SET STATEMENT a = 1 FOR UPDATE t SET b = 2", true, true),
             ("ROLLBACK; DELETE FROM t", true, true),
             ("BEGIN", false, true),
             ("SET autocommit = 1", false, true),
@@ -93,10 +101,21 @@ mod tests {
             ("/*!50000 TRUNCATE t */", true, true),
         ] {
             assert_eq!(
-                [false, true].map(|it| may_commit(sql.as_bytes(), true, it)),
+                [false, true].map(|it| scan(sql.as_bytes(), true).may_commit(it)),
                 [alone, in_transaction],
                 "{sql}"
             );
+        }
+    }
+
+    #[test]
+    fn keywords_and_built_in_functions_are_no_stored_functions() {
+        for sql in [
+            "SELECT COUNT(*), t.a * (1 + b) FROM t WHERE a IN (1) AND (b = 'f(')",
+            "SELECT t.* FROM (SELECT 1) t",
+            "INSERT INTO t (a) VALUES (1)",
+        ] {
+            assert!(!scan(sql.as_bytes(), true).calls_function, "{sql}");
         }
     }
 }

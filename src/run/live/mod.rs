@@ -291,6 +291,15 @@ impl Live {
         read(self.held().observer.seen(cluster).unwrap_or(&ClusterView::default()))
     }
 
+    pub(super) fn begin_proxy_trial(
+        &self,
+        cluster: &ClusterName,
+        server: conclave_core::model::Listed,
+        now: Mono,
+    ) {
+        self.held().observer.notes(cluster, now).proxies.begin_trial(server, now);
+    }
+
     /// Notes a proxy's report. `false`: the cluster has too many proxies.
     pub(super) fn saw_proxy(
         &self,

@@ -12,7 +12,7 @@ use super::{
 
 /// The sessions of all accounts but the managers' own, replicas' left out. The lists of
 /// transactions and of locked tables are of a moment later each. With the performance schema off
-/// the last of them is empty: see [`ASK_LOCKING`].
+/// the last of them is empty: see [`ASK_LOCKING`]. A `SHOW CREATE USER` locks `mysql.user` as `LOCK TABLES ... READ` does.
 pub(super) fn list(admin: &str) -> String {
     format!(
         "SELECT p.ID AS id, p.USER AS account, p.HOST AS host, p.COMMAND AS command, \
@@ -24,7 +24,8 @@ pub(super) fn list(admin: &str) -> String {
          SELECT DISTINCT t.PROCESSLIST_ID AS id FROM performance_schema.metadata_locks m \
          JOIN performance_schema.threads t ON t.THREAD_ID = m.OWNER_THREAD_ID \
          WHERE m.OBJECT_TYPE = 'TABLE' AND m.LOCK_STATUS = 'GRANTED' \
-         AND m.LOCK_TYPE IN ('SHARED_NO_READ_WRITE', 'SHARED_READ_ONLY') AND t.PROCESSLIST_ID IS NOT NULL",
+         AND (m.LOCK_TYPE = 'SHARED_NO_READ_WRITE' OR m.LOCK_TYPE = 'SHARED_READ_ONLY' AND m.OBJECT_SCHEMA <> 'mysql') \
+         AND t.PROCESSLIST_ID IS NOT NULL",
         quote(admin)
     )
 }
