@@ -301,7 +301,7 @@ impl State {
         // A move gives the session its roles again.
         let unmovable = effects.unmovable.filter(|it| *it != Unmovable::Role);
         self.begin(&Effects { unmovable, ..effects.clone() });
-        self.has_unexplained = self.has_run_unseen;
+        self.has_unexplained = self.has_run_unseen || unmovable != effects.unmovable;
         // Otherwise a switchover would read every session inside its hold.
         self.may_have_locked = effects.takes_lock;
         (self.has_init_connect, self.has_worked) = (true, false);

@@ -4,7 +4,9 @@ use std::thread;
 
 use conclave_lab::{Group, Host, Lab, LabSpec, Signal, haproxy, mariadb};
 
-use super::{assert_closed, await_metric, await_sleepers, error, get, server, session, value};
+use super::{
+    assert_closed, await_metric, await_sleepers, error, get, server, session, session_of, value,
+};
 use crate::cases::{
     stand::{self, SOON},
     switchover::switched,
@@ -12,22 +14,34 @@ use crate::cases::{
 
 /// Returns the new primary.
 fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> String {
-    let mut idle = session(lab, &["SET time_zone = '+02:00'"]);
-    let mut unknown = ["SET @a = 1", "BEGIN"].map(|sql| session(lab, &[sql]));
-    let mut inserted = session(lab, &["INSERT INTO serial VALUES ()"]);
-    let mut inserts_again = session(lab, &["INSERT INTO serial VALUES ()"]);
-    let mut busy = session(lab, &[]);
+    let mut idle = session_of(lab, "idle", &["SET time_zone = '+02:00'"]);
+    let mut unknown = [
+        "SET @a = 1",
+        "BEGIN",
+        "INSERT INTO serial VALUES ()",
+        "DO claim()",
+        "SELECT * FROM claims",
+    ]
+    .map(|sql| session(lab, &[sql]));
+    let mut unused = session(lab, &[]);
+    let mut busy = [(); 2].map(|()| session(lab, &[]));
     thread::scope(|scope| {
-        let busy = scope.spawn(|| error(&mut busy, "INSERT INTO t (id) SELECT SLEEP(600)"));
-        await_sleepers(lab, old, 1);
+        let statements = ["INSERT INTO t (id) SELECT SLEEP(600)", "SELECT SLEEP(600) FROM claims"];
+        let busy: Vec<_> = busy
+            .iter_mut()
+            .zip(statements)
+            .map(|(it, sql)| scope.spawn(move || error(it, sql)))
+            .collect();
+        await_sleepers(lab, old, 2);
         fault(&lab.host(old).unwrap());
         assert_ne!(
             server(&mut session(lab, &[])),
             old,
             "a new connection waits for the new primary"
         );
-        let said = busy.join().unwrap();
-        assert!(said.contains("may or may not have been committed"), "{said}");
+        for said in busy.into_iter().map(|it| it.join().unwrap()) {
+            assert!(said.contains("may or may not have been committed"), "{said}");
+        }
     });
     let new = stand::new_primary(group, old);
     assert_eq!(
@@ -35,16 +49,14 @@ fn fail_over(lab: &Lab, group: &Group<'_>, old: &str, fault: impl Fn(&Host)) -> 
         (new.clone(), "+02:00".into())
     );
     unknown.iter_mut().for_each(|it| drop(error(it, "DO 1")));
-    assert_closed(group, &mut inserted, "SELECT LAST_INSERT_ID()", "its LAST_INSERT_ID()");
-    inserts_again.sql(SOON, "INSERT INTO serial VALUES ()").unwrap();
-    assert_eq!(value(&mut inserts_again, "SELECT LAST_INSERT_ID() = MAX(id) FROM serial"), "1");
+    assert_closed(group, &mut unused, "DO 1", "has lost a lock");
     await_sleepers(lab, &new, 0);
     new
 }
 
 #[test]
 #[ignore = "needs MariaDB: run it by hand"]
-fn kill_through_the_proxy_ends_a_statement_and_releases_no_waiting_commit_of_mariadb() {
+fn kill_through_the_proxy_ends_a_statement_and_gives_no_waiting_commit_of_mariadb_an_ok() {
     let lab = mariadb::up_semi_sync(LabSpec::default()).unwrap();
     let group = stand::group(&lab, &[]);
     let _proxy = group.proxy(&["--wait", "60"]).unwrap();
@@ -58,7 +70,16 @@ fn kill_through_the_proxy_ends_a_statement_and_releases_no_waiting_commit_of_mar
         assert!(sleep.join().unwrap().contains("interrupted"));
     });
 
-    let own = value(&mut victim, "SELECT CONNECTION_ID()");
+    // A `KILL` of another session costs a slow write nothing.
+    thread::scope(|scope| {
+        let slow =
+            scope.spawn(|| victim.sql(SOON, "INSERT INTO t (id) SELECT 2 + SLEEP(2)").unwrap());
+        await_sleepers(&lab, "db1", 1);
+        db1.sql(&format!("KILL QUERY {}", value(&mut killer, "SELECT CONNECTION_ID()"))).unwrap();
+        slow.join().unwrap();
+    });
+
+    let own_id = value(&mut victim, "SELECT CONNECTION_ID()");
     let waiting = "SELECT COUNT(*) FROM information_schema.processlist \
                    WHERE STATE LIKE 'Waiting for semi-sync ACK%'";
     lab.cut("db1", "db2").unwrap();
@@ -66,13 +87,16 @@ fn kill_through_the_proxy_ends_a_statement_and_releases_no_waiting_commit_of_mar
     thread::scope(|scope| {
         let commit = scope.spawn(|| error(&mut victim, "INSERT INTO t (id) VALUES (1)"));
         stand::wait("the commit to wait", || db1.sql_value(waiting).unwrap() == "1");
-        for kill in [format!("KILL QUERY {id}"), format!("KILL HARD QUERY {own}")] {
+        for kill in [format!("KILL QUERY {id}"), format!("KILL HARD QUERY {own_id}")] {
             killer.sql(SOON, &kill).unwrap();
             assert_eq!(value(&mut killer, "SELECT COUNT(*) FROM t WHERE id = 1"), "0", "{kill}");
         }
-        db1.power_off().unwrap();
+        let hard = format!("EXECUTE IMMEDIATE 'KILL QUERY {own_id}'");
+        let lasted = format!("{waiting} AND TIME_MS > 300");
+        stand::wait("the commit to count as slow", || db1.sql_value(&lasted).unwrap() == "1");
+        killer.sql(SOON, &hard).unwrap();
         let said = commit.join().unwrap();
-        assert!(said.contains("may or may not have been committed"), "{said}");
+        assert!(said.contains("a KILL may have ended the commit's wait"), "{said}");
     });
 }
 
@@ -82,7 +106,12 @@ fn idle_sessions_outlive_a_crash_and_a_lost_host_and_busy_ones_get_an_error() {
     let group = stand::group(&lab, &["last_failover_minutes = 0"]);
     let _proxy = group.proxy(&["--wait", "60"]).unwrap();
     let db1 = lab.host("db1").unwrap();
-    db1.sql("CREATE TABLE app.serial (id SERIAL)").unwrap();
+    db1.sql(
+        "CREATE TABLE app.serial (id SERIAL); CREATE USER idle IDENTIFIED BY 'pw'; \
+         CREATE FUNCTION app.claim() RETURNS INT NO SQL RETURN GET_LOCK('a', 0); \
+         CREATE VIEW app.claims AS SELECT app.claim()",
+    )
+    .unwrap();
 
     let (mut victim, mut killer) = (session(&lab, &[]), session(&lab, &[]));
     let id = victim.with(SOON, async |link| Ok(link.id())).unwrap();
@@ -121,7 +150,9 @@ fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_o
     assert_closed(&group, &mut refused, "INSERT INTO t (id) VALUES (1)", "nothing was sent");
     lab.heal().unwrap();
     await_metric(&lab, "healthy 1");
-    assert_eq!(value(&mut patient, "SELECT COUNT(*) FROM t"), "0");
+    assert_eq!(value(&mut session(&lab, &[]), "SELECT COUNT(*) FROM t"), "0");
+    // A paused proxy cannot read its sessions, so only one with a known state moves.
+    assert_eq!(server(&mut patient), "db1");
 
     group.wait_healthy(SOON).unwrap();
     proxy.signal(Signal::SIGSTOP).unwrap();

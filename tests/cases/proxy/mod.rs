@@ -8,8 +8,10 @@ mod frameworks;
 mod limits;
 mod locks;
 mod logins;
+mod memory;
 mod moves;
 mod restarts;
+mod traces;
 mod vip;
 
 use std::net::Ipv4Addr;
@@ -26,6 +28,19 @@ fn connect(lab: &Lab, address: Ipv4Addr) -> conclave_lab::Result<Application> {
 fn session(lab: &Lab, statements: &[&str]) -> Application {
     let mut session = connect(lab, proxy::WRITER).unwrap();
     for sql in ["USE app"].iter().chain(statements) {
+        session.sql(SOON, sql).unwrap();
+    }
+    session
+}
+
+/// A session of this account, which has the password `pw`.
+fn session_of(lab: &Lab, user: &str, statements: &[&str]) -> Application {
+    let mut session = connect(lab, proxy::WRITER).unwrap();
+    let account = mysql_async::ChangeUserOpts::default()
+        .with_user(Some(user.into()))
+        .with_pass(Some("pw".into()));
+    session.with(SOON, async |link| link.change_user(account).await).unwrap();
+    for sql in statements {
         session.sql(SOON, sql).unwrap();
     }
     session

@@ -537,6 +537,14 @@ impl<'a> Group<'a> {
     /// # Errors
     /// The process cannot be started.
     pub fn start_proxy(&self, more: &[&str]) -> Result<Process> {
+        self.start_capped_proxy(None, more)
+    }
+
+    /// As [`Group::start_proxy`]. The kernel refuses the proxy more than `bytes` of memory.
+    ///
+    /// # Errors
+    /// As [`Group::start_proxy`].
+    pub fn start_capped_proxy(&self, bytes: Option<usize>, more: &[&str]) -> Result<Process> {
         let (tls, cluster) = (self.dir().join("tls").display().to_string(), &self.spec.cluster);
         if self.spec.is_tls && !Path::new(&format!("{tls}/proxy-{cluster}.pem")).exists() {
             self.expect("client", &["tls", "add", "--dir", &tls, "--proxy", cluster])?;
@@ -551,7 +559,12 @@ impl<'a> Group<'a> {
         let args = self.arguments(&self.addresses(), &args).into_iter();
         let args: Vec<String> =
             args.map(|it| it.replace("/admin.", &format!("/proxy-{cluster}."))).collect();
-        self.lab.host("client")?.spawn(self.program(), &args, &[], &self.log("proxy"))
+        let (client, log) = (self.lab.host("client")?, self.log("proxy"));
+        let Some(bytes) = bytes else { return client.spawn(self.program(), &args, &[], &log) };
+        let cap = [format!("--data={bytes}"), self.program()];
+        // Each thread's stack counts too.
+        let threads = [("TOKIO_WORKER_THREADS", "2")];
+        client.spawn("prlimit", &[&cap[..], &args].concat(), &threads, &log)
     }
 
     /// The log file of a server's guard.
