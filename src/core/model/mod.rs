@@ -101,8 +101,8 @@ pub use premise::{
     not_cloned,
 };
 pub use proxy::{
-    AckerPorts, ClientLocks, LoginTrial, Proxies, ProxyAnswer, ProxyReport, Routing, RoutingVersion, ServerTls,
-    UserVariables, Writes,
+    AckerPorts, ClientLocks, LoginTrial, Proxies, ProxyAnswer, ProxyReport, Routing,
+    RoutingVersion, ServerTls, UserVariables, Writes,
 };
 pub use published::{
     Comparison, Entries, Listed, Listing, PublishError, PublishOrder, PublisherFault,
