@@ -7,6 +7,7 @@
 //! **Source:** ProxySQL 2.7, `lib/ProxySQL_Admin.cpp` and `lib/MySQL_HostGroups_Manager.cpp`.
 
 mod admin;
+mod load;
 mod runtime;
 
 use std::{
@@ -98,12 +99,15 @@ pub(super) async fn read(call: &Call<'_>, groups: &Hostgroups) -> Result<Reading
     Ok(reading)
 }
 
+fn runtime(call: &Call<'_>) -> Result<Arc<Runtime>> {
+    call.port.runtimes.get(call.publisher().addresses.clone(), || Ok(Runtime::new()))
+}
+
 /// Fails if ProxySQL's monitor uses one of the hostgroups.
 async fn runtime_tables(admin: &mut Admin<'_>, groups: &Hostgroups) -> Result<Arc<Tables>> {
     let call = admin.call;
     let proxy = &call.link.proxysql;
-    let runtime =
-        call.port.runtimes.get(call.publisher().addresses.clone(), || Ok(Runtime::new()))?;
+    let runtime = runtime(call)?;
     *lock(&proxy.runtime) = Some(runtime.clone());
     let last_use = *lock(&proxy.last_use);
     let tables = runtime.tables(admin, last_use).await?;
@@ -133,10 +137,17 @@ pub(super) async fn write(
     if admin.run(&compare_and_set(groups, &rows, &before, stamp)).await? == 0 {
         return Err(PublishError::conflict());
     }
-    admin.run("LOAD MYSQL SERVERS TO RUNTIME").await?;
+    load::load(&mut admin, groups, &rows, &columns).await?;
     call.link.proxysql.note_use();
     if is_saved(listing) {
-        admin.run("SAVE MYSQL SERVERS TO DISK").await?;
+        // `SAVE MYSQL SERVERS TO DISK` would also save a person's unfinished changes to other hostgroups.
+        let own = format!("hostgroup_id IN ({})", ids(groups));
+        let key = "hostgroup_id || ' ' || hostname || ' ' || port";
+        admin
+            .run(&format!("INSERT OR REPLACE INTO {DISK} SELECT * FROM main.{MEMORY} WHERE {own}"))
+            .await?;
+        let kept = format!("SELECT {key} FROM main.{MEMORY} WHERE {own}");
+        admin.run(&format!("DELETE FROM {DISK} WHERE {own} AND {key} NOT IN ({kept})")).await?;
     }
     admin.keep();
     Ok(())

@@ -31,6 +31,8 @@ const WAIT: Duration = Duration::from_millis(100);
 pub(in crate::adapters::publisher) struct Runtime {
     newest: Mutex<Option<Arc<Tables>>>,
     turn: Semaphore,
+    /// The statements that put other hostgroups' rows back into `mysql_servers`. A load holds this lock.
+    pub(super) undo: tokio::sync::Mutex<Vec<String>>,
 }
 
 pub(super) struct Tables {
@@ -42,7 +44,14 @@ pub(super) struct Tables {
 
 impl Runtime {
     pub(super) fn new() -> Self {
-        Self { newest: Mutex::default(), turn: Semaphore::new(1) }
+        Self { newest: Mutex::default(), turn: Semaphore::new(1), undo: Default::default() }
+    }
+
+    /// Whether ProxySQL's monitor moved servers in this hostgroup at the last read.
+    pub(super) fn is_monitored(&self, group: u32) -> bool {
+        let has =
+            |tables: &Arc<Tables>| tables.monitored.iter().any(|it| group == it.0 || group == it.1);
+        lock(&self.newest).as_ref().is_some_and(has)
     }
 
     /// Tables whose read began after `last_use`.
