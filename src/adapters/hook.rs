@@ -3,19 +3,22 @@
 //! ```text
 //!   definition says: hook notify, on published  -->  DIR/notify, an executable file of this host
 //!   told by environment: CONCLAVE_EVENT, _CLUSTER, _CALL, _OLD_HOST, _NEW_HOST, ...
-//!   written for MHA: by MHA's arguments, too (mha.rs)
+//!   written for MHA: by MHA's arguments, too (mha.rs); passwords pass through loader.rs
 //!   heard: exit status 0 is success; each line goes to the log, and the last ones are kept
 //! ```
 //! Its whole process group is killed at its deadline, and when nobody hears it out any more: another
 //! leader may be calling it by now.
 
+mod agent_tool;
 mod fence_agent;
+mod loader;
 mod mask;
 mod mha;
 pub(crate) mod orchestrator;
 mod voice;
 
-pub(crate) use fence_agent::run_as_ipmitool;
+pub(crate) use agent_tool::run_as_agent_tool;
+pub(crate) use loader::restored;
 pub use mha::Mail;
 pub use voice::OUTPUT as SCRIPT_OUTPUT;
 
@@ -30,8 +33,8 @@ use std::{
 
 use conclave_core::{
     model::{
-        ClusterDefinition, ClusterName, HookDefinition, HookEvent, MailDefinition, MhaScript,
-        Millis, Mono, PingType, ServerDefinition, hook::ping_word,
+        ClusterDefinition, ClusterName, HookDefinition, HookEvent, MailDefinition, MhaHook,
+        MhaScript, Millis, Mono, PingType, ServerDefinition, hook::ping_word,
     },
     ports::{Clock, HookEnd, HookOrder, Hooks, Place, PortError, Trouble},
 };
@@ -56,6 +59,9 @@ use super::{
 
 /// Exit status of MHA's scripts: it did not work, and that holds nothing up.
 const GO_ON: i32 = 10;
+
+/// The value of `PATH` for a script that does not get this process's environment.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Lines before the last one that the error of a failed script quotes. The log has all of them.
 const QUOTED_LINES: usize = 10;
@@ -121,6 +127,48 @@ impl HookPort {
         }
     }
 
+    /// Why a hook cannot get its passwords; `None`: it can, or it gets none.
+    pub fn exposure(&self, hook: &HookDefinition) -> Option<String> {
+        hook.mha.filter(|mha| mha.needs_loader)?;
+        let loader::Unloadable(program) = self.launch(&hook.name).err()?;
+        Some(format!(
+            "{program} would show the managers' MySQL password in the process list, because it is \
+             not known to be a Perl or shell script. Let it read CONCLAVE_PASSWORD, and set password = \
+             \"environment\" in its [[hook]]; or accept that with password = \"argument\". In MHA's \
+             file, the parameter is script_password"
+        ))
+    }
+
+    fn launch(&self, name: &str) -> Result<loader::Launch, loader::Unloadable> {
+        let path = std::env::var("PATH").ok().filter(|_| self.shares_environment);
+        let path = path.as_deref().unwrap_or(PATH);
+        match self.commands.get(name) {
+            Some(text) => loader::of_text(text, path),
+            None => loader::of_file(&self.dir.join(name), path),
+        }
+    }
+
+    /// Takes the passwords off the command line, unless the hook has no loader and may show them.
+    fn conceal(&self, name: &str, hook: MhaHook, told: &mut Told) {
+        let mut arguments = told.arguments.clone();
+        let passwords = loader::hide(&mut arguments);
+        if passwords.is_empty() {
+            return;
+        }
+        match self.launch(name) {
+            Ok(launch) => {
+                told.environment.extend(passwords.into_iter().chain(launch.environment));
+                (told.arguments, told.loader) = (arguments, Some(launch.text));
+            }
+            // Status has reported this hook. It may still move its address without a password.
+            Err(_) if hook.needs_loader => {
+                tracing::warn!("hook {name} has no loader, so it gets no password");
+                told.arguments.retain(|argument| passwords.iter().all(|it| it.1 != *argument));
+            }
+            Err(_) => {}
+        }
+    }
+
     /// Whether a script could be called now, by its own word if it was written for MHA and has one.
     ///
     /// # Errors
@@ -131,6 +179,7 @@ impl HookPort {
         primary: Option<&Place>,
     ) -> Result<(), String> {
         self.find(&hook.name)?;
+        self.exposure(hook).map_or(Ok(()), Err)?;
         let has_word = |script: &MhaScript| match script {
             MhaScript::MasterIpFailover | MhaScript::Shutdown => true,
             MhaScript::MasterIpOnlineChange | MhaScript::Report | MhaScript::SecondaryCheck => {
@@ -188,7 +237,8 @@ impl HookPort {
     ) -> Result<HookEnd, PortError> {
         let arguments = mha::status(script, &self.party(primary).await);
         let environment = whose(&primary.server, &primary.server).into();
-        let told = Told { arguments, environment, secrets: self.passwords(primary), input: None };
+        let told =
+            Told { arguments, environment, secrets: self.passwords(primary), ..Told::default() };
         let label = format!("hook {} (status)", hook.name);
         let subject = "the call with --command=status".into();
         let run = Run { subject, ..Run::new(&hook.name, label, hook.deadline_ms) };
@@ -214,12 +264,15 @@ impl HookPort {
         if hides {
             environment.extend(secret_environment(&party, None));
         }
-        let told = Told {
+        let mut told = Told {
             arguments: mha::secondary_check(&party, hides, ping),
             environment,
             secrets: self.passwords(primary),
-            input: None,
+            ..Told::default()
         };
+        if let Some(mha) = hook.mha {
+            self.conceal(&hook.name, mha, &mut told);
+        }
         let label = format!("hook {}", hook.name);
         let run = Run::new(&hook.name, label, hook.deadline_ms);
         let end = self.run(&run, &told, deadline).await?;
@@ -276,6 +329,7 @@ impl HookPort {
             },
         };
         out.arguments = call.arguments();
+        self.conceal(&order.call.name, hook, &mut out);
         out
     }
 
@@ -283,10 +337,10 @@ impl HookPort {
     async fn run(&self, run: &Run<'_>, told: &Told, deadline: Mono) -> Result<End, PortError> {
         let Run { label, subject, .. } = run;
         let local = |why: String| PortError::not_done(Trouble::Local, format!("{subject}: {why}"));
-        let mut command = self.command(run).map_err(local)?;
+        let mut command = self.command(run, told.loader.as_deref()).map_err(local)?;
         command.args(&told.arguments);
         if !self.shares_environment {
-            command.env_clear().envs(plain_environment());
+            command.env_clear().env("PATH", PATH);
         }
         command.envs(told.environment.iter().cloned());
         command.stdin(if told.input.is_some() { Stdio::piped() } else { Stdio::null() });
@@ -335,16 +389,19 @@ impl HookPort {
     }
 
     /// What is run for that name, without arguments.
-    fn command(&self, run: &Run<'_>) -> Result<Command, String> {
+    fn command(&self, run: &Run<'_>, loader: Option<&str>) -> Result<Command, String> {
         let name = run.name;
-        if let Some(text) = self.commands.get(name) {
+        let shell = |text: &str| {
             let mut command = Command::new("/bin/sh");
             command.args(["-c", text, name]);
-            return Ok(command);
+            command
+        };
+        if let Some(text) = self.commands.get(name) {
+            return Ok(shell(loader.unwrap_or(text)));
         }
         let path = run.program.clone().unwrap_or_else(|| self.dir.join(name));
         check(&path)?;
-        let mut command = Command::new(path);
+        let mut command = loader.map_or_else(|| Command::new(path), shell);
         command.current_dir("/");
         Ok(command)
     }
@@ -438,6 +495,10 @@ struct Told {
     input: Option<SecretString>,
     /// What must not be seen in anything it prints.
     secrets: Vec<SecretString>,
+    /// The shell text that starts it through its loader.
+    loader: Option<String>,
+    /// A directory with secrets, which is deleted after the call.
+    private_dir: Option<tempfile::TempDir>,
 }
 
 /// How it ended.
@@ -561,12 +622,6 @@ fn environment(order: &HookOrder) -> Vec<(String, String)> {
 fn whose(called_for: &ServerDefinition, old: &ServerDefinition) -> [(String, String); 2] {
     [("CONCLAVE_SERVER", called_for), ("CONCLAVE_OLD_PRIMARY", old)]
         .map(|(name, server)| (name.to_owned(), server.name.to_string()))
-}
-
-/// What every program needs.
-fn plain_environment() -> Vec<(String, String)> {
-    let path = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-    vec![("PATH".into(), path.into())]
 }
 
 /// Passwords of the managers' accounts, for scripts that are not told them by arguments: that of the new

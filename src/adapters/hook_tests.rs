@@ -1,7 +1,7 @@
 use std::{fs, net::SocketAddr, sync::LazyLock, time::Duration};
 
 use conclave_core::{
-    model::{Epoch, HookCall, MhaHook, Millis, StepId, Term, Token},
+    model::{Epoch, HookCall, HookPassword, MhaHook, Millis, StepId, Term, Token},
     ports::Certainty,
 };
 
@@ -227,7 +227,8 @@ async fn contract(
     let body = format!("perl {CONTRACT} {} {} {status} -- \"$@\"", script.as_str(), told.display());
     scripts.write("script", &body, 0o755);
     let mut order = order_at(event);
-    order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords });
+    order.call.mha =
+        Some(MhaHook { script, is_trusted: false, hides_passwords, needs_loader: true });
     let end = scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await;
     let text = fs::read_to_string(told).unwrap_or_default();
     (text.trim_end().split('\t').map(str::to_owned).collect(), end)
@@ -297,11 +298,29 @@ async fn password_is_told_by_environment_where_arguments_are_turned_off() {
     let mut order = order("script");
     order.call.event = HookEvent::Promoting;
     let script = MhaScript::MasterIpFailover;
-    order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords: true });
+    order.call.mha =
+        Some(MhaHook { script, is_trusted: false, hides_passwords: true, needs_loader: true });
     let end =
         scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await.unwrap();
     assert!(!end.text.contains("password"), "{}", end.text);
     assert_eq!(end.text.lines().last(), Some(&*PASSWORD.len().to_string()));
+}
+
+#[tokio::test]
+async fn program_without_a_loader_is_refused_beforehand_and_gets_no_password_without_the_key() {
+    let scripts = Scripts::new();
+    std::os::unix::fs::symlink("/bin/echo", scripts.0.path().join("echo")).unwrap();
+    let mut order = order("echo");
+    order.call.event = HookEvent::Promoting;
+    for (password, is_allowed) in [(HookPassword::Loader, false), (HookPassword::Argument, true)] {
+        let mha = Some(MhaHook::new(MhaScript::MasterIpOnlineChange, false, password));
+        let (name, deadline_ms) = ("echo".into(), Millis(1000));
+        let hook = HookDefinition { name, on: Vec::new(), deadline_ms, required: true, mha };
+        assert_eq!(scripts.port().try_out(&hook, None).await.is_ok(), is_allowed);
+        order.call.mha = mha;
+        let end = scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await;
+        assert_eq!(end.unwrap().text.contains("--new_master_password="), is_allowed);
+    }
 }
 
 #[tokio::test]
@@ -316,7 +335,8 @@ async fn script_is_told_the_account_of_each_server() {
     order.old.as_mut().unwrap().admin_account = "ann".into();
     let script = MhaScript::MasterIpOnlineChange;
     for (hides_passwords, counted) in [(false, "1"), (true, "7")] {
-        order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords });
+        order.call.mha =
+            Some(MhaHook { script, is_trusted: false, hides_passwords, needs_loader: true });
         let end = port.call(&order, SystemClock.after(Duration::from_secs(60))).await.unwrap();
         assert!(end.text.contains("--orig_master_user=ann"), "{}", end.text);
         assert!(end.text.contains("--new_master_user=conclave"), "{}", end.text);
@@ -336,7 +356,8 @@ async fn script_in_shell_takes_an_address_from_the_old_and_gives_it_to_the_new()
         (HookEvent::Promoting, format!("198.51.100.12 conclave root {}\n", PASSWORD.len())),
     ] {
         let mut order = order_at(event);
-        order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords: false });
+        order.call.mha =
+            Some(MhaHook { script, is_trusted: false, hides_passwords: false, needs_loader: true });
         scripts.port().call(&order, SystemClock.after(Duration::from_secs(60))).await.unwrap();
         assert_eq!(fs::read_to_string(scripts.0.path().join("MASTER")).unwrap(), wanted);
     }
@@ -357,7 +378,8 @@ async fn host_that_greets_over_ssh_is_stopped_over_ssh_and_one_that_hangs_is_not
         let mut order = order("script");
         order.call.event = HookEvent::Opened;
         let script = MhaScript::Shutdown;
-        order.call.mha = Some(MhaHook { script, is_trusted: false, hides_passwords: false });
+        order.call.mha =
+            Some(MhaHook { script, is_trusted: false, hides_passwords: false, needs_loader: true });
         let old = order.old.as_mut().unwrap();
         let ssh = old.server.ssh.as_mut().unwrap();
         (ssh.host, ssh.port) = ("127.0.0.1".into(), port);

@@ -82,8 +82,7 @@ pub struct Args {
     /// Only if that is so: in mode fenced a failover rests on it.
     #[arg(long, requires = "conf", conflicts_with = "file")]
     trust_shutdown_script: bool,
-    /// Scripts find the password in CONCLAVE_PASSWORD, not in an argument that everybody on the host
-    /// can read
+    /// Scripts find the password in CONCLAVE_PASSWORD, and not among their arguments
     #[arg(long, requires = "conf", conflicts_with = "file")]
     hide_passwords: bool,
 }

@@ -211,7 +211,8 @@ type Done = Result<u8, Failure>;
 /// Runs the command line of this process. `start` is what `conclave manager` runs.
 pub fn main(start: Start) -> ExitCode {
     nss::use_built_in_services();
-    if let Some(ended) = crate::adapters::hook::run_as_ipmitool().or_else(|| compat::main(start)) {
+    if let Some(ended) = crate::adapters::hook::run_as_agent_tool().or_else(|| compat::main(start))
+    {
         return ended;
     }
     if std::env::args_os().skip(1).eq(["help", "all"]) {

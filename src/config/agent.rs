@@ -47,6 +47,12 @@ pub(super) fn of_server(
     }
     common.options.extend(own.options);
     common.secrets.extend(own.secrets);
+    if name.as_deref() == Some("fence_vmware") && !common.secrets.is_empty() {
+        section.blame(
+            "fence",
+            "fence_vmware shows its password in the process list; use fence_vmware_rest or fence_vmware_soap",
+        );
+    }
     Some(Agent {
         name: name.filter(|it| !it.is_empty())?,
         options: common.options,
@@ -151,6 +157,7 @@ mod tests {
                 "password = [\"hunter2\"]",
                 "must be a string, a whole number, true or false",
             ),
+            ("fence_ipmilan", "fence_vmware", "shows its password in the process list"),
             ("agent = \"aws-vpc-move-ip\"", "", "only to a VIP that has the key agent"),
         ] {
             let said = parse("f", &FILE.replace(from, to)).unwrap_err().to_string();

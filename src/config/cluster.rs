@@ -6,9 +6,9 @@
 use std::{collections::BTreeMap, path::Path};
 
 use conclave_core::model::{
-    Agent, BinlogServer, ClusterDefinition, HookDefinition, HookEvent, KeyKind, Layout,
-    MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, Policy, PolicyKey, PromotionRule,
-    ServerDefinition, ServerName, SshTarget, Vip, WitnessDefinition,
+    Agent, BinlogServer, ClusterDefinition, HookDefinition, HookEvent, HookPassword, KeyKind,
+    Layout, MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, Policy, PolicyKey,
+    PromotionRule, ServerDefinition, ServerName, SshTarget, Vip, WitnessDefinition,
 };
 use serde_json::Value;
 use toml_edit::{Item, Table};
@@ -414,11 +414,11 @@ fn mha_hook(section: &Section<'_, '_>) -> Option<MhaHook> {
     let words = MhaScript::ALL.map(|script| (script.as_str(), script));
     let script = section.choice("mha", &words);
     let is_trusted = section.flag("trusted").unwrap_or(false);
-    let passwords = section.choice("password", &[("argument", false), ("environment", true)]);
+    let passwords = section.choice("password", &HookPassword::NAMED);
     if !section.has("mha") && (section.has("trusted") || section.has("password")) {
         section.blame("trusted", "trusted and password apply only to a hook that has the key mha");
     }
-    Some(MhaHook { script: script?, is_trusted, hides_passwords: passwords.unwrap_or(false) })
+    Some(MhaHook::new(script?, is_trusted, passwords.unwrap_or_default()))
 }
 
 fn mail(top: &Section<'_, '_>, subjects: &mut Vec<(String, usize)>) -> Option<MailDefinition> {
@@ -594,7 +594,7 @@ fn hook_table(hook: &HookDefinition) -> Table {
         on: hook.mha.is_none().then(|| Vec::from_iter(hook.on.iter().map(|event| event.as_str()))),
         mha: hook.mha.map(|it| it.script.as_str()),
         trusted: hook.mha.map(|it| it.is_trusted),
-        password: hook.mha.map(|it| if it.hides_passwords { "environment" } else { "argument" }),
+        password: hook.mha.map(MhaHook::password_word),
         deadline_ms: hook.deadline_ms.0,
         required: hook.required,
     }

@@ -64,7 +64,9 @@ pub(super) fn read(
                 .number("deadline_ms", 100, 10_000)
                 .map_or(PublisherDefinition::DEADLINE, Millis),
             kind,
-        };
+            needs_tls: false,
+        }
+        .allowing_plain_text(section.flag("allow_plain_text").unwrap_or(false));
         let is_complete = section.notes.count() == mistakes_before;
         section.finish();
         is_complete.then_some(publisher)
@@ -127,6 +129,7 @@ pub(super) fn to_table(publisher: &PublisherDefinition) -> toml_edit::Table {
         name: publisher.name,
         addresses: publisher.addresses,
         deadline_ms: publisher.deadline_ms.0,
+        allow_plain_text: publisher.plain_address().filter(|_| !publisher.needs_tls).map(|_| true),
     };
     table.extend(match &publisher.kind {
         PublisherKind::Consul { key } => table! { key: key },

@@ -25,7 +25,7 @@ fn every_kind_is_read_back_from_its_own_output() {
 #[test]
 fn key_defaults_to_that_of_orchestrator_and_the_group_must_know_publishers() {
     let mut definition =
-        parse("kind = 'consul'; addresses = ['http://a:8500', 'http://[::1]:8500/']").unwrap();
+        parse("kind = 'consul'; addresses = ['https://a:8500', 'http://[::1]:8500/']").unwrap();
     // The default needs a later format.
     definition.policy.needs_sync_relay_log = true;
     assert_eq!(
@@ -52,6 +52,26 @@ fn kubernetes_needs_format_19_and_a_cluster_name_that_fits_a_label() {
     let definition = Box::new(definition);
     let apply = Command::ApplyDefinition { definition, replaces: None, actor: Actor::Group };
     assert_eq!(apply.since(), 19);
+}
+
+#[test]
+fn password_needs_tls_beyond_loopback_unless_the_key_allows_plain_text() {
+    let proxy = "kind = 'proxysql'; user = 'u'; writer_hostgroup = 0";
+    for (table, needs_tls) in [
+        ("kind = 'consul'; addresses = ['https://a', 'http://b']", true),
+        ("kind = 'consul'; addresses = ['http://127.0.0.1.example.com']", true),
+        ("kind = 'consul'; addresses = ['http://b']; allow_plain_text = true", false),
+        ("kind = 'consul'; addresses = ['http://localhost/a', 'http://[::1]:8500']", false),
+        ("kind = 'etcd'; addresses = ['http://b']; user = 'u'", true),
+        ("kind = 'etcd'; addresses = ['http://b']", false),
+        ("kind = 'webhook'; addresses = ['http://b']", false),
+        (&format!("{proxy}; addresses = ['127.0.0.1', 'b']"), true),
+        (&format!("{proxy}; addresses = ['127.0.0.1:6032']"), false),
+    ] {
+        let definition = parse(table).unwrap();
+        assert_eq!(definition.policy.publishers[0].needs_tls, needs_tls, "{table}");
+        assert_eq!(cluster::parse("f", &cluster::to_toml(&definition)).unwrap(), definition);
+    }
 }
 
 #[test]

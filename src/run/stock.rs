@@ -130,6 +130,9 @@ impl Stock {
             .chain(of_witnesses)
             .map(|account| format!("the password of account {account:?}"));
         let word = |hook: &HookDefinition| {
+            if let Some(why) = self.hooks.exposure(hook) {
+                return Some(format!("hook {}: {why}", hook.name));
+            }
             let word = words.get(&(definition.name.clone(), hook.name.clone()))?;
             word.found.as_ref().err().map(|why| format!("hook {}: {why}", hook.name))
         };
@@ -148,7 +151,17 @@ impl Stock {
                 && self.secrets.publisher_password(&definition.name, &it.name).is_none()
         });
         let locked = locked.map(|it| format!("the password in [publisher.{}]", it.name));
-        unknown.chain(unfit).chain(mute).chain(locked).chain(self.secrets.trouble()).collect()
+        let exposed = definition.policy.publishers.iter().filter_map(|it| {
+            let why = crate::adapters::publisher::exposure(&self.secrets, &definition.name, it)?;
+            Some(format!("TLS for publisher {}: {why}", it.name))
+        });
+        unknown
+            .chain(unfit)
+            .chain(mute)
+            .chain(locked)
+            .chain(exposed)
+            .chain(self.secrets.trouble())
+            .collect()
     }
 
     /// The replication passwords with which no replica could log in to the primary.
@@ -193,7 +206,10 @@ impl Stock {
                 let is_young = SystemClock.now().since(word.at) < AGAIN;
                 word.about == about && (word.found.is_ok() || is_young)
             });
-            hook.mha.is_some() && !is_known && self.hooks.find(&hook.name).is_ok()
+            hook.mha.is_some()
+                && !is_known
+                && self.hooks.find(&hook.name).is_ok()
+                && self.hooks.exposure(hook).is_none()
         };
         let mut heard = Vec::new();
         for hook in definition.hooks.iter().filter(is_due) {

@@ -1,6 +1,6 @@
 //! Calls ClusterLabs' fence agents. An agent reads `NAME=VALUE` lines from its standard input, so no secret is an argument.
 
-use std::{ffi::OsString, os::unix::process::CommandExt, path::Path, process::ExitCode};
+use std::path::Path;
 
 use conclave_core::{
     model::{Agent, ClusterName, Mono, Power},
@@ -8,7 +8,7 @@ use conclave_core::{
 };
 use secrecy::ExposeSecret;
 
-use super::{End, HookPort, Run, Told, quoted, succeed};
+use super::{End, HookPort, Run, Told, agent_tool, quoted, succeed};
 use crate::adapters::clock::SystemClock;
 
 /// The folder of the distributions' fence agents.
@@ -16,36 +16,6 @@ const INSTALLED: &str = "/usr/sbin";
 
 /// The exit status of `action=status` for a host without power.
 const IS_OFF: i32 = 2;
-
-/// These agents give their password to `ipmitool` as an argument.
-const IPMI_AGENTS: [&str; 7] = [
-    "fence_ipmilan",
-    "fence_ipmilanplus",
-    "fence_idrac",
-    "fence_ilo3",
-    "fence_ilo4",
-    "fence_ilo5",
-    "fence_imm",
-];
-
-/// With this variable, Conclave's program only starts `ipmitool`. Its value is the password.
-const IPMI_PASSWORD: &str = "CONCLAVE_IPMITOOL_PASSWORD";
-
-/// An IPMI agent runs Conclave's program in place of `ipmitool`, with an empty password. This function then starts
-/// `ipmitool` with the password in its environment. `None`: the process was not started by such an agent.
-pub(crate) fn run_as_ipmitool() -> Option<ExitCode> {
-    let password = std::env::var_os(IPMI_PASSWORD)?;
-    let mut arguments: Vec<OsString> = std::env::args_os().skip(1).collect();
-    if let Some(at) = arguments.windows(2).position(|pair| pair[0] == "-P" && pair[1].is_empty()) {
-        arguments.splice(at..at + 2, ["-E".into()]);
-    }
-    let error = std::process::Command::new("ipmitool")
-        .args(arguments)
-        .env("IPMITOOL_PASSWORD", password)
-        .exec();
-    eprintln!("cannot run ipmitool: {error}");
-    Some(ExitCode::FAILURE)
-}
 
 impl HookPort {
     /// Asks the agent whether its host has power. That changes nothing.
@@ -159,6 +129,7 @@ impl HookPort {
         let mut input: String = options
             .map(|(key, value)| line(key, if value == "true" { "1" } else { value }))
             .collect();
+        let mut secrets = Vec::new();
         for (key, section) in &agent.secrets {
             let lacking =
                 |why: &str| format!("the password in [fence.{section}] of the secrets file {why}");
@@ -170,17 +141,11 @@ impl HookPort {
             if value.contains(['\n', '\r']) {
                 return Err(lacking("must be one line"));
             }
-            if IPMI_AGENTS.contains(&agent.name.as_str())
-                && matches!(key.as_str(), "password" | "passwd")
-            {
-                // This path stays valid when an upgrade replaces the program's file.
-                input += &line("ipmitool_path", &format!("/proc/{}/exe", std::process::id()));
-                told.environment.push((IPMI_PASSWORD.to_owned(), value.to_owned()));
-            } else {
-                input += &line(key, value);
-            }
+            secrets.push((key.clone(), value.to_owned()));
             told.secrets.push(secret);
         }
+        let replacing = agent_tool::divert(agent, &mut secrets, &mut told)?;
+        input.extend(secrets.iter().chain(&replacing).map(|(key, value)| line(key, value)));
         told.input = Some((input + &line("action", action)).into());
         Ok(told)
     }

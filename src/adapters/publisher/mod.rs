@@ -90,7 +90,7 @@ impl PublisherPort {
     pub async fn is_denied(&self, order: &PublishOrder, deadline: Mono) -> bool {
         let error = if let PublisherKind::Proxysql(groups) = &order.destination.publisher.kind {
             let call = &self.call(order, deadline);
-            call.in_time(Box::pin(proxysql::log_in(call, groups))).await.err()
+            call.perform(Box::pin(proxysql::log_in(call, groups))).await.err()
         } else {
             self.read(order, deadline).await.err()
         };
@@ -142,7 +142,7 @@ impl Destinations for PublisherPort {
                 PublisherKind::Kubernetes { namespace } => kubernetes::read(call, namespace).await,
             }
         };
-        call.in_time(Box::pin(read)).await
+        call.perform(Box::pin(read)).await
     }
 
     async fn write(
@@ -169,7 +169,7 @@ impl Destinations for PublisherPort {
                 }
             }
         };
-        call.in_time(Box::pin(write)).await
+        call.perform(Box::pin(write)).await
     }
 
     async fn connections_in_use(&self, order: &PublishOrder, deadline: Mono) -> Result<u64> {
@@ -177,8 +177,29 @@ impl Destinations for PublisherPort {
             return Err(PublisherFault::Failed.because("only ProxySQL can be drained"));
         };
         let call = &self.call(order, deadline);
-        call.in_time(Box::pin(proxysql::connections_in_use(call, groups))).await
+        call.perform(Box::pin(proxysql::connections_in_use(call, groups))).await
     }
+}
+
+/// Why a publisher's password must not be sent; `None`: it is encrypted, stays on this host, or may be seen.
+pub(crate) fn exposure(
+    secrets: &Secrets,
+    cluster: &ClusterName,
+    publisher: &PublisherDefinition,
+) -> Option<String> {
+    let (name, address) = (&publisher.name, publisher.plain_address()?);
+    secrets.publisher_password(cluster, name).filter(|_| publisher.needs_tls)?;
+    let remedy = match publisher.kind {
+        PublisherKind::Proxysql(_) if secrets.publisher_tls(name).ca_file.is_some() => return None,
+        PublisherKind::Proxysql(_) => {
+            format!("set ca_file in [publisher.{name}] of the secrets file")
+        }
+        _ => "use https://".to_owned(),
+    };
+    Some(format!(
+        "the password would go to {address} without TLS; {remedy}, or set allow_plain_text = true in \
+         its [[publisher]]"
+    ))
 }
 
 impl Call<'_> {
@@ -186,7 +207,11 @@ impl Call<'_> {
         &self.order.destination.publisher
     }
 
-    async fn in_time<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+    /// Does the work within the deadline, unless that would expose the password.
+    async fn perform<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        if let Some(why) = exposure(&self.port.secrets, &self.order.cluster, self.publisher()) {
+            return Err(PublisherFault::Failed.because(why));
+        }
         let left = self.deadline.since(SystemClock.now());
         let late = |_| PublisherFault::Slow.because(format!("no answer within {left}"));
         tokio::time::timeout(left.plus(GRACE).into(), work).await.map_err(late)?

@@ -55,6 +55,34 @@ impl<D: ManagerHandle> Service<D> {
         }
     }
 
+    /// Refuses a hook or a publisher that would expose a password on this manager.
+    async fn refuse_exposed_passwords(
+        &self,
+        definition: &mut ClusterDefinition,
+    ) -> Result<(), ApiError> {
+        let of_hooks = definition.hooks.iter().filter_map(|hook| {
+            Some(format!("hook {}: {}", hook.name, self.handle.hosts()?.1.exposure(hook)?))
+        });
+        let of_publishers = definition.policy.publishers.iter().filter_map(|it| {
+            let secrets = self.handle.mysql()?.secrets();
+            let why = crate::adapters::publisher::exposure(secrets, &definition.name, it)?;
+            Some(format!("publisher {}: {why}", it.name))
+        });
+        let refusals: Vec<String> = of_hooks.chain(of_publishers).collect();
+        if !refusals.is_empty() {
+            return Err(ApiError::failed_precondition(refusals.join("\n")));
+        }
+        // Format 22 cannot store these defaults, and an unchanged file must not fail during an upgrade.
+        let hooks = definition.hooks.iter_mut().filter_map(|hook| hook.mha.as_mut());
+        let publishers = definition.policy.publishers.iter_mut().map(|it| &mut it.needs_tls);
+        let needs: Vec<&mut bool> =
+            hooks.map(|it| &mut it.needs_loader).chain(publishers).collect();
+        if needs.iter().any(|it| **it) && !self.has_format(23).await {
+            needs.into_iter().for_each(|it| *it = false);
+        }
+        Ok(())
+    }
+
     pub(super) async fn cluster_apply(
         &self,
         asker: &Asker,
@@ -80,6 +108,7 @@ impl<D: ManagerHandle> Service<D> {
         {
             definition.policy.needs_sync_relay_log = true;
         }
+        self.refuse_exposed_passwords(&mut definition).await?;
         let (name, group) = (definition.name.clone(), self.handle.group());
         let mut amendments = Vec::new();
         if let Some(cluster) = group.get(&name) {

@@ -112,8 +112,9 @@ impl Name {
 /// Runs the command of MHA's that this process was called as: by its own name, or by its first
 /// argument (`conclave masterha_stop ...`). `None`: it was called as none.
 pub(super) fn main(start: Start) -> Option<ExitCode> {
-    let args: Vec<String> =
-        std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let args: Vec<String> = std::env::args_os()
+        .map(|arg| crate::adapters::hook::restored(arg.to_string_lossy().into_owned()))
+        .collect();
     let (name, rest) = match &args[..] {
         [program, rest @ ..] if Name::of(program).is_some() => (Name::of(program)?, rest),
         [_, first, rest @ ..] if !first.contains('/') => (Name::of(first)?, rest),

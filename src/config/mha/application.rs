@@ -477,6 +477,10 @@ impl Lookup<'_> {
             log_bin: self.filled("log_bin"),
             service: self.filled("service"),
             acker: self.flag("acker", true),
+            script_password: self
+                .filled("script_password")
+                .and_then(|value| super::parameter::script_password(&value))
+                .unwrap_or_default(),
             script_timeout: self.filled("script_timeout").and_then(|value| value.parse().ok()),
         }
     }

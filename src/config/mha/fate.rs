@@ -79,6 +79,7 @@ fn sentence(written: &Written) -> &'static str {
             "was run for this import; the managers never run it, so import again when its output changes"
         }
         "rack" | "data_dir" | "log_bin" | "service" | "acker" => "the same key in [[server]]",
+        "script_password" => "password of each [[hook]]",
         "script_timeout" => "deadline_ms of each [[hook]]",
         "managers" => "the managers that the masterha_ commands connect to",
         "mail_to" | "mail_from" | "mail_server" | "mail_tls" | "mail_user" => {

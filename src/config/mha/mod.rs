@@ -175,6 +175,8 @@ pub struct Server {
     pub acker: bool,
     /// Ours: seconds that a script may take; `None`: the usual ones.
     pub script_timeout: Option<u32>,
+    /// The way in which the scripts get the passwords.
+    pub script_password: conclave_core::model::HookPassword,
 }
 
 /// The mail that follows a failover.

@@ -29,6 +29,7 @@ pub(super) enum Kind {
     SecondsOrDefault,
     LogLevel,
     PingType,
+    ScriptPassword,
     /// `host` or `host:port`.
     MailServer,
     MailTls,
@@ -53,7 +54,7 @@ const fn any(name: &'static str, kind: Kind) -> Parameter {
 }
 
 /// MHA's, and at the end those that MHA does not know.
-pub const PARAMETERS: [Parameter; 55] = [
+pub const PARAMETERS: [Parameter; 56] = [
     own("hostname", Kind::Text),
     own("ip", Kind::Text),
     any("port", Kind::Port),
@@ -101,6 +102,7 @@ pub const PARAMETERS: [Parameter; 55] = [
     any("log_bin", Kind::Text),
     any("service", Kind::Text),
     any("acker", Kind::Flag),
+    any("script_password", Kind::ScriptPassword),
     any("script_timeout", Kind::Seconds),
     any("managers", Kind::Text),
     any("mail_to", Kind::Text),
@@ -110,6 +112,11 @@ pub const PARAMETERS: [Parameter; 55] = [
     any("mail_user", Kind::Text),
     any("mail_password", Kind::Secret),
 ];
+
+pub(super) fn script_password(value: &str) -> Option<conclave_core::model::HookPassword> {
+    let mut named = conclave_core::model::HookPassword::NAMED.into_iter();
+    named.find(|(word, _)| value.eq_ignore_ascii_case(word)).map(|(_, password)| password)
+}
 
 impl Parameter {
     /// The parameter of that name.
@@ -140,6 +147,8 @@ impl Parameter {
             Kind::LogLevel => "debug, info, warning or error",
             Kind::PingType if ping_type(value).is_some() => return None,
             Kind::PingType => "CONNECT, SELECT or INSERT",
+            Kind::ScriptPassword if script_password(value).is_some() => return None,
+            Kind::ScriptPassword => "loader, argument or environment",
             Kind::MailServer if mail_server(value).is_ok() => return None,
             Kind::MailServer => "a mail server such as smtp.example.com:587",
             Kind::MailTls if mail_tls(value).is_some() => return None,

@@ -60,6 +60,7 @@ fn samples(parameter: &Parameter) -> [&'static str; 2] {
         (_, Kind::Port | Kind::Seconds | Kind::SecondsOrDefault) => ["71", "72"],
         (_, Kind::LogLevel) => ["debug", "error"],
         (_, Kind::PingType) => ["connect", "Insert"],
+        (_, Kind::ScriptPassword) => ["argument", "environment"],
         (_, Kind::Text | Kind::Secret | Kind::MailServer | Kind::MailTls) => ["a b", "c"],
     }
 }
@@ -532,6 +533,7 @@ fn every_parameter_has_a_word_on_what_became_of_it() {
         let text = text.replace("log_level=1", "log_level=info").replace("type=1", "type=SELECT");
         let text =
             text.replace("load_script=1", "load_script=nothing").replace("tls=1", "tls=none");
+        let text = text.replace("script_password=1", "script_password=argument");
         let rest = "mail_to=a@b.example\nmail_from=a@b.example\nmail_server=mx";
         let text = text.replace("mail_to=1", rest);
         let made = translate(&read(&text, "").unwrap(), &BTreeMap::new(), PLAIN);

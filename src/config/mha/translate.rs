@@ -7,8 +7,8 @@ use std::{
 };
 
 use conclave_core::model::{
-    BinlogServer, ClusterDefinition, HookDefinition, MhaHook, MhaScript, Millis, Mode, Policy,
-    PromotionRule, ServerDefinition, ServerFacts, ServerName, SshTarget,
+    BinlogServer, ClusterDefinition, HookDefinition, HookPassword, MhaHook, MhaScript, Millis,
+    Mode, Policy, PromotionRule, ServerDefinition, ServerFacts, ServerName, SshTarget,
 };
 use secrecy::{ExposeSecret, SecretString};
 
@@ -449,11 +449,14 @@ impl<'a> Maker<'a> {
                 _ => patience(self.application),
             },
             required: is_shutdown || script.contract.moves_address(),
-            mha: Some(MhaHook {
-                script: script.contract,
-                is_trusted: is_shutdown && self.choice.trusts_shutdown,
-                hides_passwords: self.choice.hides_passwords,
-            }),
+            mha: Some(MhaHook::new(
+                script.contract,
+                is_shutdown && self.choice.trusts_shutdown,
+                match self.choice.hides_passwords {
+                    true => HookPassword::Environment,
+                    false => self.application.wide().script_password,
+                },
+            )),
         }
     }
 

@@ -90,12 +90,14 @@ pub(crate) fn translate(
     }
     if let Some((url, prefix)) = &settings.consul {
         let key = format!("{}/{}", prefix.trim_matches('/'), alias.unwrap_or(&definition.name.0));
-        policy.publishers.push(PublisherDefinition {
+        let publisher = PublisherDefinition {
             name: PUBLISHER.into(),
             addresses: vec![url.clone()],
             deadline_ms: PublisherDefinition::DEADLINE,
             kind: PublisherKind::Consul { key: key.trim_start_matches('/').into() },
-        });
+            needs_tls: false,
+        };
+        policy.publishers.push(publisher.allowing_plain_text(false));
     }
     let mut scripts = BTreeMap::new();
     for (hook, text) in script::hooks(settings, &definition.name, &names) {

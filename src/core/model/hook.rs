@@ -107,6 +107,11 @@ impl MhaScript {
         }
     }
 
+    /// Whether MHA gives it a password.
+    pub fn gets_passwords(self) -> bool {
+        self.moves_address() || self == Self::SecondaryCheck
+    }
+
     /// Whether it puts something out of service at first and into service at last.
     pub fn moves_address(self) -> bool {
         match self {
@@ -124,11 +129,54 @@ pub struct MhaHook {
     /// Of [`MhaScript::Shutdown`]: its exit status 0 proves that the old primary's host has no power,
     /// which counts as a fence (docs/internals/safety-argument.md).
     pub is_trusted: bool,
-    /// Passwords are told by environment and not by arguments, which every user of the host can read.
+    /// The script finds the passwords in its environment, and not among its arguments.
     pub hides_passwords: bool,
+    /// The script gets password arguments only through a loader, which keeps them out of the process list.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub needs_loader: bool,
+}
+
+/// The way in which a script of MHA's gets the passwords.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HookPassword {
+    /// Among its arguments, through a loader. A program without a loader is refused.
+    #[default]
+    Loader,
+    /// The same, but a program without a loader gets them on its command line.
+    Argument,
+    /// In its environment.
+    Environment,
+}
+
+impl HookPassword {
+    /// The words of a configuration file.
+    pub const NAMED: [(&str, Self); 3] = [
+        ("loader", Self::Loader),
+        ("argument", Self::Argument),
+        ("environment", Self::Environment),
+    ];
 }
 
 impl MhaHook {
+    /// A hook with this contract.
+    pub fn new(script: MhaScript, is_trusted: bool, password: HookPassword) -> Self {
+        Self {
+            script,
+            is_trusted,
+            hides_passwords: password == HookPassword::Environment,
+            needs_loader: password == HookPassword::Loader && script.gets_passwords(),
+        }
+    }
+
+    /// The value of the key `password`.
+    pub fn password_word(self) -> &'static str {
+        match (self.hides_passwords, self.needs_loader || !self.script.gets_passwords()) {
+            (true, _) => "environment",
+            (false, true) => "loader",
+            (false, false) => "argument",
+        }
+    }
+
     fn is_power_switch(self) -> bool {
         self.is_trusted && self.script == MhaScript::Shutdown
     }

@@ -88,7 +88,7 @@ pub use facts::{
     Receiver, ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Logs, Origin, PositionMapping};
-pub use hook::{HookCall, HookDefinition, HookEvent, MhaHook, MhaScript};
+pub use hook::{HookCall, HookDefinition, HookEvent, HookPassword, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
 pub use interference::Interference;
 pub use layout::Layout;

@@ -1,6 +1,9 @@
 //! The publishers of a cluster, as its definition declares them. Their secrets are in each manager's secrets file.
 
-use std::{collections::BTreeSet, net::Ipv6Addr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv6Addr},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +20,9 @@ pub struct PublisherDefinition {
     pub deadline_ms: Millis,
     /// The system and its own settings.
     pub kind: PublisherKind,
+    /// The managers send its password to no [plain address](Self::plain_address) without TLS.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub needs_tls: bool,
 }
 
 /// The systems that the managers can publish in.
@@ -187,6 +193,33 @@ impl PublisherDefinition {
 
     /// The most destinations of one cluster. Each adds up to two steps to a switchover.
     pub const DESTINATIONS: usize = 64;
+
+    /// The publisher with the value of the key `allow_plain_text`.
+    #[must_use]
+    pub fn allowing_plain_text(self, is_allowed: bool) -> Self {
+        Self { needs_tls: !is_allowed && self.plain_address().is_some(), ..self }
+    }
+
+    /// An address on the network that would get the password, and whose form does not ask for TLS. DNS and webhooks
+    /// send only signatures, and Kubernetes always has TLS.
+    pub fn plain_address(&self) -> Option<&str> {
+        let scheme = match &self.kind {
+            PublisherKind::Consul { .. } | PublisherKind::Etcd { user: Some(_), .. } => "http://",
+            PublisherKind::Proxysql(_) => "",
+            PublisherKind::Etcd { user: None, .. }
+            | PublisherKind::Dns(_)
+            | PublisherKind::Webhook { .. }
+            | PublisherKind::Kubernetes { .. } => return None,
+        };
+        let is_loopback = |rest: &str| {
+            let place = rest.split('/').next().and_then(|it| host_and_port(it, 80));
+            place.is_some_and(|(host, _)| {
+                host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback())
+            })
+        };
+        let mut addresses = self.addresses.iter().map(String::as_str);
+        addresses.find(|it| it.strip_prefix(scheme).is_some_and(|rest| !is_loopback(rest)))
+    }
 
     /// Its destinations: one for Consul, etcd and Kubernetes, and otherwise one for each address.
     pub fn destinations(&self) -> Vec<Destination> {

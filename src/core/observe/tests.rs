@@ -108,8 +108,12 @@ fn manager_that_is_late_with_the_poll_of_a_receiving_replica_does_not_vote_down(
 #[test]
 fn secondary_check_counts_only_if_it_began_during_the_outage() {
     let mut manager = Manager::new();
-    let mha =
-        MhaHook { script: MhaScript::SecondaryCheck, is_trusted: false, hides_passwords: false };
+    let mha = MhaHook {
+        script: MhaScript::SecondaryCheck,
+        is_trusted: false,
+        hides_passwords: false,
+        needs_loader: false,
+    };
     let hook = HookDefinition {
         name: "check".into(),
         on: Vec::new(),

@@ -401,6 +401,55 @@ fn proxy_gets_new_rows_with_every_column_of_its_table() {
 }
 
 #[test]
+fn write_to_a_proxy_changes_no_other_hostgroup_and_needs_tls_or_the_key() {
+    let lab = lab();
+    let proxy = Proxysql::start(&lab, 6032).unwrap();
+    let add = |table: &str, rows: &str| {
+        proxy.sql(&format!(
+            "INSERT INTO {table} (hostgroup_id, hostname, status, weight) VALUES {rows}"
+        ))
+    };
+    // The monitor has replaced the writer a by b, and has shunned a. A person has prepared changes to hostgroup 50.
+    proxy.sql("INSERT INTO runtime_mysql_replication_hostgroups VALUES (30, 40)");
+    add(
+        "mysql_servers",
+        "(30, 'a', 'ONLINE', 1), (40, 'b', 'ONLINE', 2), (50, 'c', 'OFFLINE_HARD', 9)",
+    );
+    add(
+        "runtime_mysql_servers",
+        "(30, 'b', 'ONLINE', 2), (40, 'a', 'SHUNNED', 1), (50, 'c', 'ONLINE', 3)",
+    );
+    let others = |table: &str| {
+        proxy.sql(&format!(
+            "SELECT hostgroup_id, hostname, status, weight FROM {table} WHERE hostgroup_id > 20 ORDER BY 1, 2"
+        ))
+    };
+    let configured = others("mysql_servers");
+    on_client(&lab, async {
+        let (port, table) = (manager(&proxy, SECRET), table(&proxy));
+        let strict = order(&table.replace("allow_plain_text = true", ""), 1, "192.0.2.1");
+        assert!(compare(&port, &strict).await.error.unwrap().why.contains("without TLS"));
+        assert_eq!(proxy.rebuilds(), 0);
+
+        assert_eq!(fault(&port, &order(&table, 1, "192.0.2.1")).await, None);
+        assert_eq!(proxy.writers(), ["192.0.2.1"]);
+        assert_eq!(
+            others("runtime_mysql_servers"),
+            ["30 b ONLINE 2", "40 a ONLINE 1", "50 c ONLINE 3"]
+        );
+        assert_eq!(others("mysql_servers"), configured);
+        assert_eq!(others("disk.mysql_servers"), [""; 0]);
+
+        // A new epoch record alone needs no load.
+        proxy.sql("UPDATE runtime_mysql_servers SET status = 'SHUNNED' WHERE hostgroup_id = 40");
+        assert_eq!(fault(&port, &order(&table, 2, "192.0.2.1")).await, None);
+        assert_eq!(others("runtime_mysql_servers")[1], "40 a SHUNNED 1");
+        let saved = proxy.sql("SELECT comment FROM disk.mysql_servers WHERE hostgroup_id = 10");
+        assert!(saved[0].contains("epoch=2"), "{saved:?}");
+    });
+}
+
+#[test]
 fn proxy_rebuilds_its_runtime_tables_once_for_many_clusters() {
     let lab = lab();
     let proxy = Proxysql::start(&lab, 6032).unwrap();

@@ -202,6 +202,7 @@ impl Setup {
             addresses: addresses.iter().map(|it| (*it).to_owned()).collect(),
             deadline_ms: PublisherDefinition::DEADLINE,
             kind,
+            needs_tls: false,
         };
         let groups = Hostgroups {
             user: "conclave".into(),

@@ -22,7 +22,7 @@ fn hook(name: &str, on: &[HookEvent], required: bool) -> HookDefinition {
 
 /// A script that was written for MHA.
 fn mha(script: MhaScript, is_trusted: bool) -> HookDefinition {
-    let mha = Some(MhaHook { script, is_trusted, hides_passwords: false });
+    let mha = Some(MhaHook { script, is_trusted, hides_passwords: false, needs_loader: false });
     let required = script != MhaScript::Report;
     HookDefinition { mha, ..hook(script.as_str(), &[], required) }
 }

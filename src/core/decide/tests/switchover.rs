@@ -792,7 +792,12 @@ fn script_takes_the_primary_out_of_service_right_before_writes_end_and_may_stop_
         on: Vec::new(),
         deadline_ms: HookDefinition::DEADLINE,
         required: true,
-        mha: Some(MhaHook { script, is_trusted: false, hides_passwords: false }),
+        mha: Some(MhaHook {
+            script,
+            is_trusted: false,
+            hides_passwords: false,
+            needs_loader: false,
+        }),
     };
     let hooked = ClusterDefinition { hooks: vec![hook], ..definition(3) };
     let mut group = opened_in(Group::with(hooked), plan());

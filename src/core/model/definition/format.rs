@@ -29,6 +29,8 @@ impl ClusterDefinition {
                     .iter()
                     .any(|it| matches!(it, Assumption::ClientRoute | Assumption::AddressAgents)),
             ),
+            (23, self.hooks.iter().any(|it| it.mha.is_some_and(|mha| mha.needs_loader))),
+            (23, self.policy.publishers.iter().any(|it| it.needs_tls)),
             (22, self.policy.assume.contains(&Assumption::ProvedRoutes)),
         ];
         let keys = self.policy.keys().into_iter().map(|key| (key.format, !key.is_default));

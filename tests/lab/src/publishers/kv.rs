@@ -78,7 +78,10 @@ impl Publisher for Consul {
     }
 
     fn keys(&self) -> String {
-        format!("kind = \"consul\"\naddresses = [\"http://{}:8500\"]", self.host.ip())
+        format!(
+            "kind = \"consul\"\naddresses = [\"http://{}:8500\"]\nallow_plain_text = true",
+            self.host.ip()
+        )
     }
 
     fn writers(&self) -> Vec<String> {

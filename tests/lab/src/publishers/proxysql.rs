@@ -175,8 +175,9 @@ impl Publisher for Proxysql {
 
     fn keys(&self) -> String {
         format!(
-            "kind = \"proxysql\"\naddresses = [\"{}\"]\nuser = \"conclave\"\nwriter_hostgroup = 10\nreader_hostgroup = 20",
-            self.address
+            "kind = \"proxysql\"\naddresses = [\"{}\"]\nuser = \"conclave\"\nwriter_hostgroup = 10\nreader_hostgroup = 20\nallow_plain_text = {}",
+            self.address,
+            self.ca_file.is_none()
         )
     }
 

@@ -220,8 +220,12 @@ fn failover_with_scripts(ambush: Ambush) -> Run {
 
 /// It opens the new primary by itself, as many of MHA's do.
 fn failover_with_a_script_that_opens(ambush: Ambush) -> Run {
-    let script =
-        MhaHook { script: MhaScript::MasterIpFailover, is_trusted: false, hides_passwords: false };
+    let script = MhaHook {
+        script: MhaScript::MasterIpFailover,
+        is_trusted: false,
+        hides_passwords: false,
+        needs_loader: false,
+    };
     let mut setup = Setup::quorum().hooked(false).traced();
     let hook = &mut setup.definition.hooks[0];
     (hook.mha, hook.on) = (Some(script), Vec::new());
