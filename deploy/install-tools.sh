@@ -26,7 +26,7 @@ purpose=${1:-}
 case $purpose in
 --build) needs+=(cc:gcc cc:libc6-dev) ;;
 --tests | --all-tests)
-    needs+=(shellcheck:shellcheck openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
+    needs+=(shellcheck:shellcheck npm:npm openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
     needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
     needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     ;;

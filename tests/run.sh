@@ -129,7 +129,6 @@ fast)
 full)
     command -v micromamba >/dev/null \
         || refuse "MySQL 5.7, 8.0 and 8.4 come from conda-forge: install micromamba and put it on PATH"
-    command -v npm >/dev/null || refuse "MySQL 5.6 comes from an npm package: apt-get install npm"
     command -v c++ >/dev/null || refuse "the fuzzer's library is written in C++: apt-get install g++"
     unset CONCLAVE_LAB_MYSQL CONCLAVE_LAB_MARIADB
     results=$target/full/${shard/\//-of-}

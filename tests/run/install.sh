@@ -52,4 +52,18 @@ check_scripts() {
     shellcheck --source-path=SCRIPTDIR src/adapters/ssh/sh/*.sh
     # These scripts expand the variables of a remote command on the local host.
     shellcheck --exclude=SC2029 tests/cases/tutorial/year/{reviews,mariadb/*}/*.sh
+    check_javascript
+}
+
+# Debian 12's own ESLint cannot parse the page's syntax, so npm installs the release that tests/eslint pins.
+check_javascript() {
+    local home=$target/eslint
+    mkdir -p "$home"
+    cp tests/eslint/{package.json,eslint.config.mjs} "$home"
+    if ! cmp -s tests/eslint/package-lock.json "$home/installed.json"; then
+        cp tests/eslint/package-lock.json "$home"
+        (cd "$home" && npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error >/dev/null)
+        cp tests/eslint/package-lock.json "$home/installed.json"
+    fi
+    "$home/node_modules/.bin/eslint" --config "$home/eslint.config.mjs" --max-warnings=0 src
 }
