@@ -5,9 +5,21 @@
 //!     managers are known (environment, managers= in the file, client.toml)  ->  the group is asked
 //!     none are                     ->  one process, as MHA did: alone.rs, and files of this host
 //! ```
-//! Names, options, prompts, exit codes and the lines that people's tools look for are an interface
-//! here, and MHA's; so its words are, too. What each command does is what the others of this program
-//! do.
+//! MHA's names, options, prompts, exit codes and log lines are an interface, because users' tools depend on them.
+//!
+//! This is the map of all code for MHA. The paths are under `src/`.
+//!
+//! | subject | place |
+//! | --- | --- |
+//! | the `masterha_*` commands | this folder; `manual.rs` lists each command with its options |
+//! | the node tools, such as `purge_relay_logs` | `node.rs` here has their names, `cli/node` their options, and `node` their work |
+//! | `app1.cnf` and `masterha_default.cnf` | `config/mha`: `ini.rs` parses, `parameter.rs` lists the keys, `edit.rs` adds and deletes a server |
+//! | a `.cnf` file as a cluster | `config/mha/translate.rs`; `cli/import.rs` is `conclave cluster apply --conf` |
+//! | the files in `manager_workdir` | `files.rs`, `health.rs` and `folder.rs` here |
+//! | scripts, such as `master_ip_failover_script` | `MhaScript` in `core/model/hook.rs`; `adapters/hook/mha.rs` builds their arguments |
+//! | the escapes in a script's password | `core/model/escape.rs` |
+//! | the log's lines and the failover report | `story.rs` and `journal.rs` here; `api/mha.rs` |
+//! | MHA's locks on the servers | `adapters/mysql/sentry.rs`; `run/rivals.rs` looks for a running MHA |
 
 mod alone;
 mod check;

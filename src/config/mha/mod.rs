@@ -7,7 +7,7 @@
 //!
 //!   Application --translate--> ClusterDefinition, secrets, scripts, and what is different
 //! ```
-//! MHA's words stay in here, where its files are read.
+//! `cli/compat/mod.rs` has the map of all code for MHA.
 
 mod application;
 pub mod edit;
