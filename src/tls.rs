@@ -11,6 +11,7 @@
 mod expiry;
 mod identity;
 mod keyring;
+pub(crate) mod server_key;
 
 pub(crate) use self::expiry::{RENEW_MANAGER, WARNING_S, expiry_phrase};
 pub use self::{
@@ -423,7 +424,7 @@ fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
 }
 
 /// rustls wants one provider of cryptography per process, chosen before the first connection.
-fn use_ring() {
+pub(crate) fn use_ring() {
     if CryptoProvider::get_default().is_none() {
         // Another thread may have been faster, with the same one.
         let _ = provider().install_default();
@@ -436,7 +437,7 @@ fn use_ring() {
     reason = "rustls prefers a provider with post-quantum algorithms, which would need CMake"
 )]
 pub(crate) fn provider() -> rustls::crypto::CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    server_key::checking(rustls::crypto::ring::default_provider())
 }
 
 #[cfg(test)]

@@ -139,6 +139,7 @@ async fn order(
         ssl_ca: String::new(),
     });
     let json = serde_json::to_string(&Order {
+        tls_keys: None,
         token: Token { epoch: Epoch(0), term: Term(1), seq },
         command,
         login,

@@ -16,7 +16,10 @@ use secrecy::ExposeSecret;
 use serde::{Serialize, de::DeserializeOwned};
 use tonic::{Code, Status, transport::Channel};
 
-use super::{mysql::MysqlPort, secrets::Secrets};
+use super::{
+    mysql::{MysqlPort, keys},
+    secrets::Secrets,
+};
 use crate::{clock::SystemClock, contain::Unpoisoned, raft, tls::Keyring};
 
 pub(crate) mod pb {
@@ -187,8 +190,20 @@ impl Witnesses for WitnessPort {
         let call = |mut client: Client, request| async move { client.command(request).await };
         Ok(self.facts(
             place,
-            self.call(place, (&Order { token, command: command.clone(), login }, deadline), call)
-                .await?,
+            self.call(
+                place,
+                (
+                    &Order {
+                        token,
+                        command: command.clone(),
+                        login,
+                        tls_keys: Some(keys::accepted(&place.cluster)),
+                    },
+                    deadline,
+                ),
+                call,
+            )
+            .await?,
         ))
     }
 

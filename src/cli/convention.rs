@@ -77,6 +77,8 @@ pub(super) struct DryRun {
     about: String,
     cluster: Option<String>,
     server: Option<String>,
+    /// `server accept --tls-key` does not accept an identity, so the leader has nothing to try.
+    is_of_key: bool,
 }
 
 impl DryRun {
@@ -95,6 +97,7 @@ impl DryRun {
             about,
             cluster: text("cluster"),
             server: text("server"),
+            is_of_key: text("tls_key").is_some(),
         })
     }
 
@@ -106,7 +109,7 @@ impl DryRun {
             {
                 return Err(Failure::refused(format!("cluster {name} has no server {server}")));
             }
-            if TRIED.contains(&self.path.as_str()) {
+            if TRIED.contains(&self.path.as_str()) && !self.is_of_key {
                 let argument =
                     serde_json::json!([self.path, self.server.unwrap_or_default()]).to_string();
                 let job = Job { argument: &argument, ..Job::new(reach, name, JobKind::Try) };

@@ -39,6 +39,7 @@ impl Expiry {
             server: server.into(),
             what,
             seconds,
+            tls_key: String::new(),
         };
         let kind = if server.is_empty() { "pause" } else { "drain" };
         let set = ensure(&reach.managers()?, ask, AdminClient::intervene).await;

@@ -56,6 +56,9 @@ pub struct AdoptArgs {
 /// For a server whose identity is unchanged, the command says that you have checked its rows. That ends
 /// every warning that it may lack rows, such as after a reload from a dump or a removed replication filter.
 /// conclave verify does that check for you.
+///
+/// With --tls-key, the command accepts only the server's new TLS key. conclave status prints that command
+/// if the managers cannot confirm the key over SSH.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub struct AcceptArgs {
@@ -63,11 +66,15 @@ pub struct AcceptArgs {
     cluster: String,
     /// Server name
     server: String,
+    /// The server's new TLS key, as SHA256:HEX. "none" forgets the recorded key, for a server that has no TLS any more
+    #[arg(long, value_name = "KEY")]
+    tls_key: Option<String>,
 }
 
 fn request(cluster: &str, what: Intervention, server: &str) -> InterveneRequest {
     InterveneRequest {
         seconds: 0,
+        tls_key: String::new(),
         caller: caller(),
         cluster: cluster.into(),
         what: what.into(),
@@ -97,7 +104,17 @@ pub(super) async fn end_interval(
     Ok(0)
 }
 
-pub(super) async fn accept(reach: &Reach, AcceptArgs { cluster, server }: AcceptArgs) -> Done {
+pub(super) async fn accept(
+    reach: &Reach,
+    AcceptArgs { cluster, server, tls_key }: AcceptArgs,
+) -> Done {
+    if let Some(tls_key) = tls_key {
+        let ask =
+            InterveneRequest { tls_key, ..request(&cluster, Intervention::AcceptKey, &server) };
+        ensure(&reach.managers()?, ask, AdminClient::intervene).await?;
+        println!("the TLS key of {server} is changed; `conclave status {cluster}` shows its state");
+        return Ok(0);
+    }
     let ask = request(&cluster, Intervention::AcceptIdentity, &server);
     ensure(&reach.managers()?, ask, AdminClient::intervene).await?;
     println!("{server} is accepted; `conclave status {cluster}` shows its state");

@@ -211,6 +211,7 @@ type Done = Result<u8, Failure>;
 /// Runs the command line of this process. `start` is what `conclave manager` runs.
 pub fn main(start: Start) -> ExitCode {
     nss::use_built_in_services();
+    crate::tls::use_ring();
     if let Some(ended) = crate::adapters::hook::run_as_agent_tool().or_else(|| compat::main(start))
     {
         return ended;

@@ -18,8 +18,8 @@ use tokio::{process::Command, time::timeout};
 
 use crate::adapters::{
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlSession},
-    ssh::{is_down, script},
+    mysql::{MysqlPort, MysqlSession, keys},
+    ssh::{is_down, key_on_this_host, script},
 };
 
 /// Where mysqld is looked for if its address is not there, as when the cable is out.
@@ -164,6 +164,11 @@ impl Post {
             admin_account: self.charge.admin_account.clone(),
             server: ServerDefinition { host: host.to_owned(), ..self.charge.server.clone() },
         };
+        // A guard that reaches no manager must still accept the key of a restarted mysqld.
+        keys::check_hosts_with(|place| Box::pin(key_on_this_host(place)));
+        for host in [self.charge.server.host.as_str(), HERE] {
+            keys::know_one(&place(host), self.charge.tls_key.clone());
+        }
         let mut session = match self.mysql.attend(&place(&self.charge.server.host), deadline).await
         {
             Ok(session) => session,

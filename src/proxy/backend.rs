@@ -29,9 +29,10 @@ use crate::{
     },
     registry::lock,
     route::Port,
+    server_key::{self, UnknownKey},
     shared::Shared,
     tls::ToServers,
-    wire::Wire,
+    wire::{Stream, Wire},
 };
 
 /// The limit for a look-up of a known name, and for each address.
@@ -156,7 +157,7 @@ pub(crate) async fn knock(stream: TcpStream, server: Listed) {
     drop(Backend::log_in(greeted, (&server, None), (&login, Some(&empty)), &[]).await);
 }
 
-pub(crate) async fn greeting_of(stream: TcpStream) -> Result<(Wire, Greeting), Fault> {
+pub(crate) async fn greeting_of(stream: impl Stream + 'static) -> Result<(Wire, Greeting), Fault> {
     let mut wire = Wire::new(stream, Side::Server);
     let packet = wire.read(LOGIN_PACKET).await?;
     if packet.first() == Some(&ERROR) {
@@ -186,8 +187,12 @@ impl Backend {
         };
         match open(Some(&*tls).filter(|it| it.mode != ServerTls::Disabled)).await {
             // Old servers offer TLS, and have no version or cipher in common with rustls.
-            Err(Fault::Refused(Refusal::ServerTls(_))) if tls.mode == ServerTls::Preferred => {
+            Err(Fault::Refused(Refusal::ServerTls(_))) if tls.is_optional(server) => {
                 open(None).await
+            }
+            Err(fault) if UnknownKey::of(&fault).is_some() => {
+                shared.servers.note_unknown_key(server);
+                Err(fault)
             }
             other => other,
         }
@@ -202,8 +207,13 @@ impl Backend {
         if login.has(DEPRECATE_EOF) && greeting.capabilities & DEPRECATE_EOF == 0 {
             return Err(Refusal::Capabilities.into());
         }
+        let (keys, mut shown) = (tls.and_then(|it| it.keys_of(server)), None);
         let tls = match tls {
-            Some(tls) if greeting.capabilities & SSL == 0 && tls.mode != ServerTls::Preferred => {
+            Some(tls)
+                if greeting.capabilities & SSL == 0
+                    && tls.mode != ServerTls::Preferred
+                    && keys.is_none() =>
+            {
                 return Err(
                     Refusal::ServerTls(format!("{} does not offer TLS", server.name)).into()
                 );
@@ -240,12 +250,19 @@ impl Backend {
                 Fault::from(Refusal::ServerTls(format!("{}: {why}", server.name)))
             };
             let name = server.host.clone().try_into().map_err(|error| failed(&error))?;
-            wire = wire.secured(|stream| tls.connector.connect(name, stream)).await.map_err(
-                |error| match error.kind() {
-                    io::ErrorKind::InvalidData => failed(&error),
-                    _ => Fault::Broken(Side::Server, error),
-                },
-            )?;
+            let (connector, shown) = (tls.connector(server), &mut shown);
+            let secure = move |stream: Box<dyn Stream>| async move {
+                let stream = connector.connect(name, stream).await?;
+                *shown = server_key::of_peer(stream.get_ref().1);
+                Ok::<_, io::Error>(stream)
+            };
+            wire = wire.secured(secure).await.map_err(|error| match error.kind() {
+                io::ErrorKind::InvalidData => failed(&error),
+                _ => Fault::Broken(Side::Server, error),
+            })?;
+        }
+        if keys.is_some_and(|keys| !shown.as_ref().is_some_and(|key| keys.contains(key))) {
+            return Err(Box::pin(server_key::turn_away(wire, &login, (server, shown))).await);
         }
         let is_mariadb = greeting.version.windows(7).any(|it| it == b"MariaDB");
         let has_old_names = is_mariadb

@@ -109,6 +109,7 @@ impl<M: Managers> Follower<M> {
             holds,
             tried: Some(tried),
             prepared: prepared.or(Some(Epoch(0))),
+            unknown_keys: self.shared.servers.unknown_keys(),
             cached_logins: self.shared.drivers.cached_logins(),
             ..self.shared.registry.report()
         }
@@ -177,6 +178,7 @@ impl<M: Managers> Follower<M> {
                 ProxyAnswer {
                     routing,
                     confirmed_us: None,
+                    tls_keys: answers.tls_keys(),
                     keeps_route: answers.keeps_route(),
                     ackers: answers.newest().unwrap_or(it).ackers.clone(),
                     ..it.clone()
@@ -206,8 +208,9 @@ impl<M: Managers> Follower<M> {
         let (shared, answers) = (&self.shared, lock(&self.answers));
         let Some(strictest) = answers.strictest() else { return };
         let mut tls = lock(&shared.to_servers);
-        if !tls.as_ref().is_some_and(|it| it.is_for(strictest)) {
-            *tls = Some(Arc::new(ToServers::new(strictest)));
+        let keys = answers.tls_keys();
+        if !tls.as_ref().is_some_and(|it| it.is_for(strictest, &keys)) {
+            *tls = Some(Arc::new(ToServers::of(strictest.ssl_mode, &strictest.ssl_ca, keys)));
         }
         let now = Instant::now();
         let valid_until = self.valid_until(&answers, now);

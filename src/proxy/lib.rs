@@ -29,6 +29,7 @@ mod registry;
 mod relay;
 mod released;
 mod route;
+pub mod server_key;
 mod servers;
 mod session;
 mod shared;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use conclave_core::model::{Listed, ServerTls};
+use conclave_core::model::{Listed, ServerKeys, ServerTls};
 use mysql_common::scramble::{scramble_native, scramble_sha256};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, Issuer, KeyPair};
 use rustls::{ServerConfig, pki_types::PrivatePkcs8KeyDer};
@@ -79,10 +79,10 @@ impl Upstream {
     pub async fn open(
         server: &Listed,
         (user, password): (&str, &str),
-        (mode, authorities): (ServerTls, &str),
+        (mode, authorities, keys): (ServerTls, &str, &ServerKeys),
     ) -> Result<Self, LinkError> {
         let (tls, password) = (
-            ToServers::of(mode, authorities),
+            ToServers::of(mode, authorities, keys.clone()),
             Secret::Password(password.as_bytes().to_vec().into()),
         );
         let login = Login {
@@ -99,7 +99,7 @@ impl Upstream {
             Backend::log_in(greeted, (server, tls), (&login, Some(&password)), &[]).await
         };
         Ok(Self(match open(Some(&tls).filter(|_| mode != ServerTls::Disabled)).await {
-            Err(Fault::Refused(Refusal::ServerTls(_))) if mode == ServerTls::Preferred => {
+            Err(Fault::Refused(Refusal::ServerTls(_))) if tls.is_optional(server) => {
                 open(None).await
             }
             other => other,

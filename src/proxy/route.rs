@@ -210,6 +210,19 @@ impl Answers {
             .or(self.newest())
     }
 
+    /// The servers' keys in the latest answer of any manager, and in the answers that came just before it.
+    pub(crate) fn tls_keys(&self) -> conclave_core::model::ServerKeys {
+        let all = || self.all.iter().flatten().chain(&self.newest);
+        let last = all().map(|(at, _)| *at).max();
+        let mut keys = conclave_core::model::ServerKeys::new();
+        for (_, answer) in all().filter(|(at, _)| last.is_some_and(|last| last - *at < FRESH)) {
+            for (server, own) in &answer.tls_keys {
+                keys.entry(server.clone()).or_default().extend(own.iter().cloned());
+            }
+        }
+        keys
+    }
+
     /// A replica serves if any manager finds it healthy, and is lost if all of them say so.
     pub(crate) fn routing(&self, now: Instant) -> Option<Routing> {
         let mut routing = self.newest.as_ref()?.1.routing.clone();
@@ -273,6 +286,7 @@ pub(crate) mod tests {
             ackers: Default::default(),
             ssl_mode: ServerTls::Preferred,
             ssl_ca: String::new(),
+            tls_keys: Default::default(),
             servers: Vec::new(),
             trial: None,
             foreign_locks: Default::default(),

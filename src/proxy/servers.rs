@@ -18,10 +18,13 @@ use crate::registry::lock;
 const AVOIDED: Duration = Duration::from_secs(10);
 /// A server blocks the proxy's host after 100 broken handshakes in a row, by default. A stall can break all open ones.
 const HANDSHAKES: usize = 32;
+/// The reports to the managers name a server with an unknown TLS key for this long.
+const REPORTED: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct Servers {
     failed_at: Mutex<HashMap<ServerName, Instant>>,
+    unknown_key_at: Mutex<HashMap<ServerName, Instant>>,
     handshakes: Mutex<HashMap<ServerName, Arc<Semaphore>>>,
 }
 
@@ -34,6 +37,17 @@ impl Servers {
 
     pub(crate) fn is_avoided(&self, server: &Listed) -> bool {
         lock(&self.failed_at).get(&server.name).is_some_and(|it| it.elapsed() < AVOIDED)
+    }
+
+    pub(crate) fn note_unknown_key(&self, server: &Listed) {
+        lock(&self.unknown_key_at).insert(server.name.clone(), Instant::now());
+    }
+
+    /// The servers that the managers should check for a new TLS key.
+    pub(crate) fn unknown_keys(&self) -> Vec<ServerName> {
+        let mut all = lock(&self.unknown_key_at);
+        all.retain(|_, at| at.elapsed() < REPORTED);
+        all.keys().cloned().collect()
     }
 
     /// Waits for the right to begin a handshake.

@@ -1,8 +1,8 @@
 //! TLS to the clients, and to the servers in the modes of MySQL's `--ssl-mode`.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
-use conclave_core::model::{ProxyAnswer, ServerTls};
+use conclave_core::model::{Listed, ProxyAnswer, ServerKey, ServerKeys, ServerTls};
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
     client::{
@@ -60,38 +60,62 @@ pub(crate) fn to_clients(
 pub(crate) struct ToServers {
     pub(crate) mode: ServerTls,
     authorities: String,
-    pub(crate) connector: TlsConnector,
+    keys: ServerKeys,
+    connector: TlsConnector,
+    /// For the servers with a recorded key. It resumes no session of the other connector.
+    proving: TlsConnector,
 }
 
 impl ToServers {
-    pub(crate) fn new(answer: &ProxyAnswer) -> Self {
-        Self::of(answer.ssl_mode, &answer.ssl_ca)
-    }
-
     /// `authorities` are in PEM form.
-    pub(crate) fn of(mode: ServerTls, authorities: &str) -> Self {
-        let (provider, mut roots) = (provider(), RootCertStore::empty());
-        roots.add_parsable_certificates(
-            CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten(),
-        );
-        let verifier =
-            Verifier { mode, roots, algorithms: provider.signature_verification_algorithms };
-        let builder = ClientConfig::builder_with_provider(provider.into())
-            .with_safe_default_protocol_versions();
-        let builder = builder.expect("ring supports the default versions").dangerous();
-        let config =
-            builder.with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
-        Self { mode, authorities: authorities.to_owned(), connector: Arc::new(config).into() }
+    pub(crate) fn of(mode: ServerTls, authorities: &str, keys: ServerKeys) -> Self {
+        let connector = |needs_proof: bool| -> TlsConnector {
+            let (provider, mut roots) = (provider(), RootCertStore::empty());
+            roots.add_parsable_certificates(
+                CertificateDer::pem_slice_iter(authorities.as_bytes()).flatten(),
+            );
+            let algorithms = provider.signature_verification_algorithms;
+            let verifier = Verifier { mode, needs_proof, roots, algorithms };
+            let builder = ClientConfig::builder_with_provider(provider.into())
+                .with_safe_default_protocol_versions();
+            let builder = builder.expect("ring supports the default versions").dangerous();
+            let config =
+                builder.with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth();
+            Arc::new(config).into()
+        };
+        Self {
+            mode,
+            authorities: authorities.to_owned(),
+            keys,
+            connector: connector(mode >= ServerTls::VerifyCa),
+            proving: connector(true),
+        }
     }
 
-    pub(crate) fn is_for(&self, answer: &ProxyAnswer) -> bool {
-        (self.mode, &self.authorities) == (answer.ssl_mode, &answer.ssl_ca)
+    pub(crate) fn is_for(&self, answer: &ProxyAnswer, keys: &ServerKeys) -> bool {
+        (self.mode, &self.authorities, &self.keys) == (answer.ssl_mode, &answer.ssl_ca, keys)
+    }
+
+    /// The keys of which the server must show one. `None`: it has no recorded key, or an authority verifies it.
+    pub(crate) fn keys_of(&self, server: &Listed) -> Option<&BTreeSet<ServerKey>> {
+        self.keys.get(&server.name).filter(|_| self.mode < ServerTls::VerifyCa)
+    }
+
+    /// A server that has had TLS is never used without it.
+    pub(crate) fn is_optional(&self, server: &Listed) -> bool {
+        self.mode == ServerTls::Preferred && self.keys_of(server).is_none()
+    }
+
+    pub(crate) fn connector(&self, server: &Listed) -> &TlsConnector {
+        if self.keys_of(server).is_some() { &self.proving } else { &self.connector }
     }
 }
 
 #[derive(Debug)]
 struct Verifier {
     mode: ServerTls,
+    /// The server must prove that it has the private key of its certificate.
+    needs_proof: bool,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -99,13 +123,9 @@ struct Verifier {
 type Signed = Result<HandshakeSignatureValid, Error>;
 
 impl Verifier {
-    /// The modes that verify no certificate also accept one that rustls cannot parse, such as one of version 1.
+    /// Without a proof it also accepts a certificate that rustls cannot parse, such as one of version 1.
     fn signature(&self, verify: impl FnOnce() -> Signed) -> Signed {
-        if self.mode >= ServerTls::VerifyCa {
-            verify()
-        } else {
-            Ok(HandshakeSignatureValid::assertion())
-        }
+        if self.needs_proof { verify() } else { Ok(HandshakeSignatureValid::assertion()) }
     }
 }
 

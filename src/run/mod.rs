@@ -38,6 +38,7 @@ mod reload;
 mod rivals;
 mod routes;
 mod serve;
+mod server_keys;
 pub mod stock;
 pub mod takeover;
 mod task;
@@ -126,6 +127,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let mysql_tls = config.mysql();
     let mysql = Arc::new(MysqlPort::with_tls(secrets.clone(), &mysql_tls)?);
     let remote = Arc::new(SshPort::new(secrets.clone(), &SshPortOptions::default()));
+    server_keys::prepare(&node, &mysql, remote.clone());
     let state = node.state();
     let reporter = Arc::new(move |order: &HookOrder| mail::write(&state.borrow(), order));
     let hooks = HookPort::new(config.hooks_dir, secrets.clone(), reporter);
@@ -191,6 +193,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates::log_expiry(keyring.clone()));
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
     background.spawn(logins.run());
+    background.spawn(server_keys::run(node.clone(), live.clone(), mysql.clone()));
     background.spawn(verify::run(node.clone(), handle));
     if let Some(hangups) = hangups {
         let (keyring, node, mysql) = (keyring.clone(), node.clone(), mysql.clone());

@@ -119,6 +119,9 @@ impl Supervisor {
             me.pace.load.set_servers(servers);
             for name in changed.into_iter().chain(again.drain(..)) {
                 let cluster = group.get(&name).inspect(|cluster| me.mysql.know(cluster));
+                if cluster.is_none() {
+                    crate::adapters::mysql::keys::forget(&name);
+                }
                 if cluster.is_some_and(|it| it.primary().is_none() || !running.contains_key(&name))
                 {
                     me.live.saw_monitor(&name, None, false);

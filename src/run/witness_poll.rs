@@ -13,7 +13,7 @@ use super::{
     live::Bell,
     probe::{State, Supervisor},
 };
-use crate::adapters::clock::SystemClock;
+use crate::adapters::{clock::SystemClock, mysql::keys};
 
 impl Supervisor {
     pub(super) async fn witness_polls(
@@ -33,6 +33,7 @@ impl Supervisor {
                 self.live.with_probes(cluster, |seen| conclave_witness::Probe {
                     executed_by_all: executed_by_all(&agreed, seen),
                     candidates: Some(candidates(&agreed, seen)),
+                    tls_keys: Some(keys::accepted(cluster)),
                     revoked: Vec::new(),
                 })
             });
@@ -53,6 +54,17 @@ impl Supervisor {
                 damage.clone_from(&facts.damage);
                 if let Some(why) = &damage {
                     tracing::warn!(%cluster, "the copy of witness {name} is damaged: {why}");
+                }
+            }
+            // A running server that the witness cannot use may have a new TLS key.
+            if let Some(facts) = seen.as_ref().ok().filter(|_| self.is_leader()) {
+                let failed = facts.copy.as_ref().filter(|it| it.fault.is_some());
+                for server in
+                    failed.map(|it| &it.source.primary).into_iter().chain(&facts.unreachable)
+                {
+                    if self.live.with_probes(cluster, |seen| seen.answer_if_up(server).is_some()) {
+                        self.mysql.check_key(cluster, server);
+                    }
                 }
             }
             let probe = WitnessProbe { at, seen: seen.map_err(|error| error.to_string()) };

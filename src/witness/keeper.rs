@@ -11,7 +11,7 @@ use std::{
 };
 
 use conclave_core::model::{
-    GtidSet, LogPoint, Token, WitnessChange, WitnessCommand, WitnessCopy, WitnessDuty,
+    GtidSet, LogPoint, ServerKeys, Token, WitnessChange, WitnessCommand, WitnessCopy, WitnessDuty,
     WitnessFacts, WitnessFault, WitnessFaultKind, WitnessTask,
 };
 use tokio::{
@@ -50,6 +50,7 @@ pub(crate) struct Keeper {
     pub(crate) state: watch::Receiver<State>,
     orders: mpsc::Sender<Request>,
     executed_by_all: Arc<Mutex<Option<GtidSet>>>,
+    tls_keys: Arc<Mutex<Option<ServerKeys>>>,
     routes: Routes,
 }
 
@@ -64,6 +65,7 @@ impl Keeper {
         let ((publisher, state), (orders, mut requests)) =
             (watch::channel(State::default()), mpsc::channel(8));
         let executed_by_all = Arc::default();
+        let tls_keys = Arc::default();
         let routes = Routes::default();
         let context = Context {
             cluster: cluster.to_owned(),
@@ -72,6 +74,7 @@ impl Keeper {
             runtime: Handle::current(),
             publisher,
             executed_by_all: Arc::clone(&executed_by_all),
+            tls_keys: Arc::clone(&tls_keys),
             routes: routes.clone(),
         };
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -89,12 +92,15 @@ impl Keeper {
             }
         };
         std::thread::Builder::new().name(cluster.to_owned()).spawn(work).map_err(failed)?;
-        Ok(Self { state, orders, executed_by_all, routes })
+        Ok(Self { state, orders, executed_by_all, tls_keys, routes })
     }
 
     pub(crate) async fn probe(&self, probe: Probe) -> Result<Answer, Error> {
         if probe.executed_by_all.is_some() {
             *lock(&self.executed_by_all) = probe.executed_by_all;
+        }
+        if probe.tls_keys.is_some() {
+            *lock(&self.tls_keys) = probe.tls_keys;
         }
         probe.candidates.into_iter().for_each(|it| self.routes.want(it));
         let mut state = self.state.clone();
@@ -148,7 +154,15 @@ struct Context {
     runtime: Handle,
     publisher: watch::Sender<State>,
     executed_by_all: Arc<Mutex<Option<GtidSet>>>,
+    /// The servers' TLS keys, once a leader has sent them to this process.
+    tls_keys: Arc<Mutex<Option<ServerKeys>>>,
     routes: Routes,
+}
+
+impl Context {
+    fn tls_keys(&self, record: &Record) -> ServerKeys {
+        lock(&self.tls_keys).clone().unwrap_or_else(|| record.tls_keys.clone())
+    }
 }
 
 struct Work<'a> {
@@ -234,8 +248,11 @@ impl<'a> Work<'a> {
         }
     }
 
-    fn obey(&mut self, Order { token, command, login }: Order) -> Result<(), Error> {
+    fn obey(&mut self, Order { token, command, login, tls_keys }: Order) -> Result<(), Error> {
         let change = self.answer().facts.judge(token, &command)?;
+        if tls_keys.is_some() {
+            lock(&self.context.tls_keys).clone_from(&tls_keys);
+        }
         if change != WitnessChange::None {
             tracing::info!(cluster = self.context.cluster, %token, "order: {change:?}");
         }
@@ -264,6 +281,7 @@ impl<'a> Work<'a> {
                     acknowledges: false,
                     source,
                     logins: login.into_iter().collect(),
+                    tls_keys: tls_keys.unwrap_or_default(),
                     is_complete: false,
                     is_mariadb: false,
                     has_tls: false,
@@ -348,6 +366,17 @@ impl<'a> Work<'a> {
             self.drop_copy();
             self.directory = random();
             self.read();
+        }
+        if let Some(store) = self.store.as_mut().filter(|it| it.duty() != WitnessDuty::Sealed) {
+            let keys = self.context.tls_keys(&store.record);
+            if keys != store.record.tls_keys
+                && let Err(error) = store.change(|record| record.tls_keys = keys)
+            {
+                tracing::warn!(
+                    cluster = self.context.cluster,
+                    "store the servers' TLS keys: {error}"
+                );
+            }
         }
         if let Some(store) = self.store.as_ref().filter(|_| self.link.is_streaming()) {
             self.context.routes.try_due(&store.record, &self.context.runtime);

@@ -1,7 +1,8 @@
 //! The messages between the managers and a witness.
 
 use conclave_core::model::{
-    Epoch, GtidSet, ServerName, ServerTls, Token, WitnessCommand, WitnessFacts, WitnessRefusal,
+    Epoch, GtidSet, ServerKeys, ServerName, ServerTls, Token, WitnessCommand, WitnessFacts,
+    WitnessRefusal,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -13,6 +14,8 @@ pub struct Probe {
     pub executed_by_all: Option<GtidSet>,
     /// The running replicas, to which the witness would have to connect after a failover. Only the leader names them.
     pub candidates: Option<Vec<conclave_core::model::Listed>>,
+    /// The TLS keys that the servers must show. Only the leader sends them.
+    pub tls_keys: Option<ServerKeys>,
     /// The fingerprints of the revoked certificates. A manager sends them when the witness may lack one.
     pub revoked: Vec<String>,
 }
@@ -40,6 +43,8 @@ pub struct Order {
     pub command: WitnessCommand,
     /// `None`: the witness keeps its login.
     pub login: Option<Login>,
+    /// As in a [`Probe`].
+    pub tls_keys: Option<ServerKeys>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]

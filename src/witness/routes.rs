@@ -75,9 +75,10 @@ impl Routes {
                 record.logins.clone(),
                 self.clone(),
             );
+            let keys = record.tls_keys.clone();
             runtime.spawn(async move {
                 let tried = tokio::time::timeout(PATIENCE, async {
-                    session::log_in(&source, &logins).await?.send(&[QUIT]).await
+                    session::log_in(&source, &logins, &keys).await?.send(&[QUIT]).await
                 })
                 .await;
                 if let Some(route) = lock(&routes.0).get_mut(&source.primary) {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_binlog::{MariaPosition, encode_gtids};
 use conclave_core::model::{
-    GtidSet, Listed, WitnessDefinition, WitnessSource, gtid::server_identity,
+    GtidSet, Listed, ServerKeys, WitnessDefinition, WitnessSource, gtid::server_identity,
 };
 use conclave_proxy::link::{LinkError, Upstream};
 use tokio::time::timeout;
@@ -34,13 +34,13 @@ pub(crate) struct Session {
 /// therefore waits until a second witness holds them.
 pub(crate) async fn open(
     source: WitnessSource,
-    logins: Vec<Login>,
+    (logins, keys): (Vec<Login>, ServerKeys),
     received: GtidSet,
     acknowledges: bool,
     pairing: Option<Pairing>,
 ) -> Result<Session, LinkError> {
     let opened = async {
-        let mut upstream = log_in(&source, &logins).await?;
+        let mut upstream = log_in(&source, &logins, &keys).await?;
         let executed = identify(&mut upstream, &source).await?;
         if upstream.is_mariadb() {
             end_old_connections(&mut upstream).await?;
@@ -78,6 +78,7 @@ async fn end_old_connections(upstream: &mut Upstream) -> Result<(), LinkError> {
 pub(crate) async fn log_in(
     source: &WitnessSource,
     logins: &[Login],
+    keys: &ServerKeys,
 ) -> Result<Upstream, LinkError> {
     let server =
         Listed { name: source.primary.clone(), host: source.host.clone(), port: source.port };
@@ -86,7 +87,7 @@ pub(crate) async fn log_in(
         opened = Upstream::open(
             &server,
             (&source.account, &login.password),
-            (login.ssl_mode, &login.ssl_ca),
+            (login.ssl_mode, &login.ssl_ca, keys),
         )
         .await;
         if !matches!(opened, Err(LinkError::Answered(ACCESS_DENIED, _))) {

@@ -53,6 +53,9 @@ pub(crate) struct Record {
     pub(crate) source: WitnessSource,
     /// The newest login, and the one before it.
     pub(crate) logins: Vec<Login>,
+    /// The TLS keys that the servers must show, for a start without the managers.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub(crate) tls_keys: conclave_core::model::ServerKeys,
     pub(crate) is_complete: bool,
     pub(crate) is_mariadb: bool,
     pub(crate) has_tls: bool,

@@ -43,6 +43,7 @@ fn begin(dir: &Path, limit_bytes: u64) -> Store {
         acknowledges: true,
         source,
         logins: Vec::new(),
+        tls_keys: Default::default(),
         is_complete: true,
         is_mariadb: false,
         has_tls: false,

@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use conclave_core::ports::{Certainty, PortError, Trouble};
 use mysql_async::{DriverError, Error, IoError};
 
+use super::keys::UnknownKey;
 use crate::{adapters::trouble_of_io, contain::Panic};
 
 /// The errors of an account that lacks a privilege. A check reports the privileges that the managers need.
@@ -58,6 +59,11 @@ impl Fault {
         self.code().is_some_and(|code| DENIED.contains(&code))
     }
 
+    /// The server has not shown its known TLS key, so no login was sent.
+    pub(super) fn is_unknown_key(&self) -> bool {
+        matches!(self, Fault::Error(Error::Other(error)) if error.is::<UnknownKey>())
+    }
+
     /// A login has ended as it does for an account that the server lacks. The server pretends that such an account has a
     /// random plugin, which the server or the driver may lack. **Source:** MySQL bug 109635.
     pub(super) fn may_be_unknown_account(&self) -> bool {
@@ -108,6 +114,7 @@ pub(super) fn trouble(error: &Error) -> Trouble {
         Error::Driver(error) => trouble_of_driver(error),
         Error::Server(error) if is_denial(error.code) => Trouble::Denied,
         Error::Server(_) => Trouble::Answered,
+        Error::Other(error) if error.is::<UnknownKey>() => Trouble::Denied,
         Error::Url(_) | Error::Other(_) => Trouble::Local,
     }
 }

@@ -30,6 +30,7 @@ mod guarding;
 mod hangup;
 mod home;
 mod inventory;
+pub(crate) mod keys;
 mod login;
 mod moved;
 mod neighbours;
@@ -83,8 +84,8 @@ use std::{
 
 use conclave_core::{
     model::{
-        ClusterName, Epoch, Family, ManagerId, Micros, Mono, Password, ServerFacts, Source, Survey,
-        Term, Token,
+        ClusterName, Epoch, Family, ManagerId, Micros, Mono, Password, ServerFacts, ServerName,
+        Source, Survey, Term, Token,
     },
     observe::schedule::Size,
     ports::{Clock, Mysql, Place, PortError, Trouble},
@@ -115,11 +116,10 @@ const RESCUE_HOST: &str = "conclave-rescue.invalid";
 pub enum MysqlTls {
     /// Plain text; passwords still go through `caching_sha2_password`'s own exchange.
     Off,
-    /// TLS where the server offers a kind that can be used, whatever its certificate: keeps listeners out, not
-    /// impostors. MySQL's self-made certificates can be had in no other way.
+    /// TLS where the server offers a kind that can be used. From then on it must show the same key.
     #[default]
     Preferred,
-    /// TLS or no connection, whatever the server's certificate.
+    /// TLS or no connection. The server must show the key of the first contact.
     Required,
     /// TLS, with a certificate of one of these authorities for the address we connect to.
     Verified {
@@ -285,6 +285,19 @@ impl MysqlPort {
             uuid: cluster.members.get(&server.name).and_then(|member| member.uuid.clone()),
         });
         self.shared.sources(&cluster.definition.name).replace(sources.collect());
+        keys::know(cluster);
+    }
+
+    /// Makes a new login in the background, so that this manager notices a new TLS key that its open connections hide.
+    pub(crate) fn check_key(&self, cluster: &ClusterName, server: &ServerName) {
+        let Some(place) = keys::due_for_login(cluster, server) else { return };
+        let Ok(target) = self.shared.target(&place) else { return };
+        tokio::spawn(async move {
+            let deadline = SystemClock.after(Duration::from_secs(5));
+            if let Ok(wire) = Wire::open(&target, deadline).await {
+                wire.close(deadline).await;
+            }
+        });
     }
 
     /// The time that `count` round trips to a server take; zero before the first connection.

@@ -18,6 +18,9 @@ use crate::adapters::clock::SystemClock;
 /// After an answered `SELECT 1`, the protocol's ping stands for it this long.
 const BETWEEN_STATEMENTS: Micros = Micros(1_000_000);
 
+/// The number that MySQL's client gives to a failed TLS handshake.
+const TLS_ERROR: u16 = 2026;
+
 /// No such database, no such table.
 const NO_TABLE: [u16; 2] = [1049, 1146];
 
@@ -140,7 +143,7 @@ impl Pinger {
 
     /// A stranger's MySQL server may have got the address of a deleted host. Its refusals must not count as answers for ever.
     fn not_logged_in(&self, fault: &Fault) -> PingOutcome {
-        if fault.may_be_unknown_account() {
+        if fault.may_be_unknown_account() || fault.is_unknown_key() {
             crate::adapters::names::distrust(&self.target.host);
         }
         outcome(fault, &self.target.label)
@@ -175,6 +178,10 @@ fn outcome(fault: &Fault, label: &str) -> PingOutcome {
             return PingOutcome::Broken { what };
         }
         return PingOutcome::AliveError { code: error.code, text: error.message.clone() };
+    }
+    // A renewed certificate must never cause a failover.
+    if fault.is_unknown_key() {
+        return PingOutcome::AliveError { code: TLS_ERROR, text: fault.found() };
     }
     match fault.trouble() {
         Trouble::Refused => PingOutcome::Refused { what },

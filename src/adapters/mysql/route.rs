@@ -60,7 +60,8 @@ async fn log_in<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = Result<S, 
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(unproved)?;
     let tunnel = listener.local_addr().map_err(unproved)?;
     let (label, host) = (peer.server.name.to_string(), &peer.server.host);
-    let target = Target::new(label, host, tunnel.port(), account, &password, &tls);
+    let target = Target::new(label, host, tunnel.port(), account, &password, &tls)
+        .with_pin(tls.pin(host, peer.server.port));
     let mut far = connect().await?;
     let relay = async move { copy_bidirectional(&mut listener.accept().await?.0, &mut far).await };
     let asked = async {

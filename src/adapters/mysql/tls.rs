@@ -12,7 +12,7 @@ use conclave_core::{
 use mysql_async::{ClientIdentity, SslOpts};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
-use super::MysqlTls;
+use super::{MysqlTls, keys::Pin};
 use crate::{
     adapters::secrets::{Secrets, stored::Name},
     input::{self, Limit},
@@ -39,10 +39,10 @@ pub(crate) const ANY_NAME: &str = "NotValidForName";
 pub enum SslMode {
     /// No TLS.
     Disabled,
-    /// TLS if the server offers it. The certificate is not verified.
+    /// TLS if the server offers it, or has ever had it. The server must show its recorded key.
     #[default]
     Preferred,
-    /// TLS or no connection. The certificate is not verified.
+    /// TLS or no connection. The server must show its recorded key.
     Required,
     /// The certificate must be signed by the given authority.
     VerifyCa,
@@ -90,6 +90,8 @@ pub(super) struct Tls {
     /// A server without usable TLS is talked to in plain text.
     pub(super) is_optional: bool,
     mode: SslMode,
+    /// The cluster whose recorded keys apply.
+    cluster: Option<ClusterName>,
     /// The authorities' certificates.
     authorities: std::sync::Arc<str>,
 }
@@ -124,7 +126,10 @@ impl TlsTable {
     }
 
     pub(super) fn of(&self, cluster: &ClusterName) -> Tls {
-        self.clusters.get(cluster).unwrap_or(&self.usual).clone()
+        Tls {
+            cluster: Some(cluster.clone()),
+            ..self.clusters.get(cluster).unwrap_or(&self.usual).clone()
+        }
     }
 }
 
@@ -168,8 +173,16 @@ impl Tls {
             options,
             is_optional: tls.mode == SslMode::Preferred,
             mode: tls.mode,
+            cluster: None,
             authorities,
         })
+    }
+
+    /// The check of the key at an address. `None`: the connection has no TLS, or an authority verifies the server.
+    pub(super) fn pin(&self, host: &str, port: u16) -> Option<Pin> {
+        let is_checked =
+            self.options.is_some() && matches!(self.mode, SslMode::Preferred | SslMode::Required);
+        self.cluster.as_ref().filter(|_| is_checked).map(|cluster| Pin::new(cluster, host, port))
     }
 }
 

@@ -13,7 +13,7 @@ use conclave_core::{
     model::{Micros, Mono},
     ports::Clock,
 };
-use mysql_async::{Conn, Error, OptsBuilder, Row, prelude::Queryable};
+use mysql_async::{Conn, DriverError, Error, OptsBuilder, Row, SslOpts, prelude::Queryable};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{
@@ -21,8 +21,9 @@ use super::{
     channels::Sources,
     dial::Dialer,
     dialect::Dialect,
-    fault::Fault,
+    fault::{self, Fault},
     hangup::{self, Hangup, WATCHED_KEEPALIVE},
+    keys::Pin,
     tls::Tls,
     trial::{Transport, Trial},
 };
@@ -30,6 +31,7 @@ use crate::{
     adapters::{clock::SystemClock, names},
     contain,
     grace::timeout,
+    tls::server_key,
 };
 
 /// Bound of the effort to end a statement whose answer nobody waits for any more.
@@ -51,6 +53,8 @@ pub(super) struct Target {
     plain: OptsBuilder,
     /// Holds the prepared TLS settings, which all its copies share.
     secured: Option<OptsBuilder>,
+    /// Set if the server must show a known key, with the TLS settings for a first contact.
+    pin: Option<(Pin, SslOpts)>,
     /// Set if a server without usable TLS may be reached in plain text.
     trial: Option<Arc<Trial>>,
     dialer: Arc<Dialer>,
@@ -125,6 +129,7 @@ impl Target {
             .wait_timeout(Some(IDLE_SECONDS))
             .connect_attribute("program_name", "conclave");
         let secured = tls.options.clone().map(|options| plain.clone().ssl_opts(options));
+        let pin = tls.pin(host, port).zip(tls.options.clone());
         let (host, account) = (host.to_owned(), account.to_owned());
         Self {
             label,
@@ -133,6 +138,7 @@ impl Target {
             account,
             plain,
             secured,
+            pin,
             trial: tls.is_optional.then(Arc::default),
             dialer: Arc::default(),
             round_trip: AtomicU64::new(0),
@@ -145,6 +151,11 @@ impl Target {
     /// Shares the knowledge about TLS with another account's target on the same server.
     pub(super) fn with_trial_of(self, other: &Self) -> Self {
         Self { trial: other.trial.clone(), ..self }
+    }
+
+    /// For a tunnel to a server that has another address.
+    pub(super) fn with_pin(self, pin: Option<Pin>) -> Self {
+        Self { pin: pin.zip(self.pin.map(|(_, options)| options)), ..self }
     }
 
     /// For a server of a cluster.
@@ -179,17 +190,71 @@ impl Target {
         ip: IpAddr,
         keepalive: Duration,
     ) -> mysql_async::Result<Conn> {
+        let (secured, trial) = (self.secured.as_ref(), self.trial.as_deref());
+        let Some((pin, options)) = &self.pin else {
+            return self.log_in((secured, trial), ip, keepalive).await;
+        };
+        let keys = pin.keys();
+        // The sessions of a first contact must not be resumed, because a resumed handshake shows no key.
+        let first = keys.is_empty().then(|| self.plain.clone().ssl_opts(options.clone()));
+        if first.is_none() && !server_key::is_checking() {
+            return Err(Error::Other("this process cannot check a server's TLS key".into()));
+        }
+        let way = first.as_ref().map_or((secured, None), |first| (Some(first), trial));
+        let (ended, shown) =
+            server_key::expecting(keys.clone(), self.log_in(way, ip, keepalive)).await;
+        let has_no_tls = |error: &Error| {
+            matches!(error, Error::Driver(DriverError::NoClientSslFlagFromServer))
+                || trial.is_some() && fault::is_of_tls(error)
+        };
+        match ended {
+            Ok(conn) => {
+                pin.note_login(conn.opts().ssl_opts().is_some(), shown);
+                Ok(conn)
+            }
+            Err(error)
+                if first.is_none()
+                    && shown
+                        .as_ref()
+                        .map_or_else(|| has_no_tls(&error), |key| !keys.contains(key)) =>
+            {
+                Err(pin.doubt(shown).into())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn log_in(
+        &self,
+        (secured, trial): (Option<&OptsBuilder>, Option<&Trial>),
+        ip: IpAddr,
+        keepalive: Duration,
+    ) -> mysql_async::Result<Conn> {
         let log_in = |transport| {
-            let builder = match (transport, &self.secured) {
+            let builder = match (transport, secured) {
                 (Transport::Tls, Some(secured)) => secured,
                 (Transport::Tls, None) | (Transport::Plain, _) => &self.plain,
             };
             Conn::new(builder.clone().resolved_ips(Some(vec![ip])).tcp_keepalive(Some(keepalive)))
         };
-        match &self.trial {
+        match trial {
             Some(trial) => trial.connect(&self.label, log_in).await,
             None => log_in(Transport::Tls).await,
         }
+    }
+
+    /// One handshake. It does not begin while the server's key is in doubt.
+    async fn dial(
+        self: &Arc<Self>,
+        address: SocketAddr,
+        keepalive: Duration,
+        deadline: Mono,
+    ) -> Result<Conn, Fault> {
+        if let Some((pin, _)) = &self.pin {
+            pin.settle(deadline).await.map_err(|unknown| Fault::Error(unknown.into()))?;
+        }
+        let handshake = Box::pin(self.clone().handshake(address.ip(), keepalive));
+        self.dialer.dial(address, handshake, deadline).await
     }
 }
 
@@ -237,10 +302,13 @@ impl Wire {
             return Ok((wire, None));
         }
         let ip = resolve(&target.host, deadline).await?;
-        let (address, handshake) =
-            (SocketAddr::new(ip, target.port), target.clone().handshake(ip, keepalive));
-        let conn = target.dialer.dial(address, handshake, deadline).await?;
-        Ok((Self::set_up(target, conn, deadline).await?, Some(address)))
+        let address = SocketAddr::new(ip, target.port);
+        let mut conn = target.dial(address, keepalive, deadline).await;
+        // The server's host may confirm a new key in time.
+        if conn.as_ref().is_err_and(Fault::is_unknown_key) {
+            conn = target.dial(address, keepalive, deadline).await;
+        }
+        Ok((Self::set_up(target, conn?, deadline).await?, Some(address)))
     }
 
     /// No statement of ours depends on the server's global defaults.
@@ -465,7 +533,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::adapters::mysql::{MysqlTls, TlsSettings, fault, tls::TlsTable};
+    use crate::adapters::mysql::{MysqlTls, TlsSettings, tls::TlsTable};
 
     /// A greeting of MySQL 9.7 that offers TLS.
     fn greeting() -> Vec<u8> {

@@ -33,6 +33,7 @@ mod route;
 mod routine;
 mod save;
 pub(crate) mod script;
+mod server_key;
 mod session;
 pub(crate) mod shell;
 mod standing;
@@ -60,6 +61,7 @@ pub(crate) use self::{
     command::{is_down, script},
     host::Scope,
     routine::{OwnOptions, public_keys},
+    server_key::key_on_this_host,
 };
 use self::{
     identity::Keys,

@@ -27,10 +27,10 @@ const AS_MYSQLD: Script = script!("route_as_mysqld.sh");
 
 /// Bash's own message shows whether it could not make the socket, or could not connect it. A slow name server does not count as a
 /// missing route.
-const CONNECT: Script = script!("route_connect.sh");
+pub(super) const CONNECT: Script = script!("route_connect.sh");
 
 /// Copies the bytes in both directions until the server closes the connection.
-const COPY: Script = script!("route_copy.sh");
+pub(super) const COPY: Script = script!("route_copy.sh");
 
 /// The most output before the connection's own bytes.
 const PREAMBLE: u64 = 16 << 10;
@@ -59,6 +59,19 @@ fn read(line: &str) -> Option<Result<(), RouteTrial>> {
         Some(("missing", why)) => Err(RouteTrial::Missing(why.into())),
         Some((_, why)) => Err(unproved(why)),
     })
+}
+
+/// The connection that a script has opened with [`CONNECT`].
+pub(super) async fn relayed<S: AsyncRead + Unpin>(script: S) -> Result<BufReader<S>, RouteTrial> {
+    let mut preamble = BufReader::new(script).take(PREAMBLE);
+    let mut line = Vec::new();
+    while preamble.read_until(b'\n', &mut line).await.map_err(unproved)? > 0 {
+        if let Some(result) = read(String::from_utf8_lossy(&line).trim_end()) {
+            return result.map(|()| preamble.into_inner());
+        }
+        line.clear();
+    }
+    Err(unproved("the host cannot run a shell as mysqld's user"))
 }
 
 /// The most bytes of a channel's files. A distribution's bundle of authorities has about 200 kB.
@@ -145,15 +158,7 @@ impl SshPort {
                 .begin(&target.user, in_sh(&format!("{values}{MYSQLD}{AS_MYSQLD}")))
                 .await
                 .map_err(unproved)?;
-            let mut preamble = BufReader::new(channel.into_stream()).take(PREAMBLE);
-            let mut line = Vec::new();
-            while preamble.read_until(b'\n', &mut line).await.map_err(unproved)? > 0 {
-                if let Some(result) = read(String::from_utf8_lossy(&line).trim_end()) {
-                    return result.map(|()| preamble.into_inner());
-                }
-                line.clear();
-            }
-            Err(unproved("the host cannot run a shell as mysqld's user"))
+            relayed(channel.into_stream()).await
         };
         timeout(SystemClock.left(deadline), connect)
             .await

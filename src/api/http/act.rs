@@ -290,7 +290,7 @@ pub(super) async fn intervene<D: ManagerHandle, const WHAT: i32>(
     Names { cluster, server, .. }: Names,
     Body(body): Body<Plain>,
 ) -> Result<Json<Changed>, HttpError> {
-    let ask = InterveneRequest { caller: None, cluster, what: WHAT, server, seconds: 0 };
+    let ask = InterveneRequest { cluster, what: WHAT, server, ..Default::default() };
     change(&site, &caller, Call::Intervene(ask), body.dry_run).await
 }
 

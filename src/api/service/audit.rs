@@ -66,6 +66,7 @@ impl Call {
                     Intervention::Abandon => "abandon",
                     Intervention::EndInterval => "end_interval",
                     Intervention::AcceptIdentity => "accept_identity",
+                    Intervention::AcceptKey => "accept_key",
                     Intervention::Expire => "expire",
                     Intervention::AdoptPrimary => "adopt_primary",
                 };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use conclave_core::{
     decide::rules::{detection::successor, failover::abandon, server::identity},
-    model::{ClusterName, MissingRows, ServerName},
+    model::{ClusterName, MissingRows, ServerKey, ServerName},
     state::{Command, GroupState},
 };
 use tokio::time::{Instant, sleep};
@@ -87,6 +87,21 @@ impl<D: ManagerHandle> Service<D> {
                     reason: format!("{open} was abandoned"),
                 })
             }
+            Intervention::AcceptKey => {
+                self.wanted(&ask.cluster, &ask.server)?;
+                let (server, group) = (ServerName::from(ask.server.as_str()), self.handle.group());
+                let key = (ask.tls_key != "none").then(|| ask.tls_key.parse::<ServerKey>());
+                let key = key.transpose().map_err(ApiError::invalid_argument)?;
+                let before =
+                    group.get(&cluster).and_then(|it| it.members.get(&server)?.tls_key.clone());
+                let command = Command::RecordKey { cluster, server, before, key };
+                match command.since() <= group.format {
+                    true => Ok(command),
+                    false => Err(ApiError::failed_precondition(
+                        "nothing was done: the group's format records no TLS keys yet; upgrade all managers, or restart each manager that refuses the key",
+                    )),
+                }
+            }
             Intervention::AcceptIdentity => {
                 self.wanted(&ask.cluster, &ask.server)?;
                 let server = ServerName::from(ask.server.as_str());
@@ -94,9 +109,13 @@ impl<D: ManagerHandle> Service<D> {
                     .handle
                     .with_probes(&cluster, |seen| Some(seen.answer_if_up(&server)?.uuid.clone()));
                 let uuid = uuid.ok_or_else(|| {
-                    ApiError::failed_precondition(format!(
-                        "nothing was done: {server} does not answer; start its mysqld first"
-                    ))
+                    let refusal = crate::adapters::mysql::keys::refusals(&cluster).remove(&server);
+                    ApiError::failed_precondition(match refusal {
+                        Some(why) => format!("nothing was done: {server}: {why}"),
+                        None => format!(
+                            "nothing was done: {server} does not answer; start its mysqld first"
+                        ),
+                    })
                 })?;
                 let group = self.handle.group();
                 let state = group.get(&cluster);

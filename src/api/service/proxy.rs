@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Service, document, error::ApiError};
 use crate::{
+    adapters::mysql::keys,
     api::{
         handle::ManagerHandle,
         pb::{Document, ProxyRequest},
@@ -56,6 +57,9 @@ impl<D: ManagerHandle> Service<D> {
         let report = report.ok_or_else(|| {
             ApiError::invalid_argument("this manager cannot read the proxy's report; check --name")
         })?;
+        if let Some(mysql) = self.handle.mysql() {
+            report.unknown_keys.iter().for_each(|server| mysql.check_key(&name, server));
+        }
         // An older proxy cannot repeat that field, and would be answered again and again.
         let prepares = report.prepared.is_some();
         let proxy = report.name.clone();
@@ -112,6 +116,7 @@ impl<D: ManagerHandle> Service<D> {
                     ackers,
                     ssl_mode,
                     ssl_ca,
+                    tls_keys: keys::accepted(&name),
                     servers,
                     trial,
                     foreign_locks,

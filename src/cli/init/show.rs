@@ -141,7 +141,7 @@ impl Findings {
             SslMode::Disabled => "Connections are not encrypted.",
             SslMode::Preferred => "Connections to a server without usable TLS are not encrypted.",
             SslMode::Required => {
-                "With --ssl-ca, the managers also verify the servers' certificates."
+                "The managers record each server's key. With --ssl-ca, they verify the certificates instead."
             }
             SslMode::VerifyCa => "The managers verify the certificates, but not the names in them.",
             SslMode::VerifyIdentity => {

@@ -48,6 +48,9 @@ pub struct Charge {
     pub server: ServerDefinition,
     /// Its identity: another one may answer at its address. `None`: it was never seen.
     pub uuid: Option<String>,
+    /// The key that it must show before it gets the password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_key: Option<super::ServerKey>,
     /// The address that follows the primary.
     pub writer: Option<Vip>,
     /// Those for reading.

@@ -43,6 +43,7 @@ pub mod retry;
 pub mod rewind;
 mod route_trial;
 pub mod routine;
+mod server_key;
 mod task;
 pub use task::{GtidMode, Rotation, Task};
 pub mod setting;
@@ -121,6 +122,7 @@ pub use record::{
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;
 pub use route_trial::{ChannelTls, RouteLogin, RouteTrial, Unproved};
+pub use server_key::{ServerKey, ServerKeys};
 pub use setting::Setting;
 pub use stopwatch::Stopwatches;
 pub use switchover::{Busy, Closing, Survey, Switchover, Work};

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Epoch, Listed, Micros, Millis, Mono, ServerName};
+use super::{Epoch, Listed, Micros, Millis, Mono, ServerKeys, ServerName};
 
 /// The clients that hold a lock on each server, or have just lost one there. A client is a hash of its host and its account.
 pub type ClientLocks = BTreeMap<ServerName, BTreeSet<u32>>;
@@ -50,6 +50,8 @@ pub struct ProxyReport {
     pub prepared: Option<Epoch>,
     /// The first few accounts, each with a driver, whose logins may work only while their password is cached.
     pub cached_logins: Vec<String>,
+    /// The servers that have just shown it an unknown TLS key.
+    pub unknown_keys: Vec<ServerName>,
     /// The manager must not list the sender, or wait for it: it is a proxy that has stopped, or a beacon.
     pub has_stopped: bool,
 }
@@ -226,6 +228,9 @@ pub struct ProxyAnswer {
     pub ssl_mode: ServerTls,
     /// The certificates of the servers' authorities, in PEM form.
     pub ssl_ca: String,
+    /// The keys that the servers must show, unless an authority verifies them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tls_keys: ServerKeys,
     /// All servers of the cluster. An older manager sends none.
     #[serde(default)]
     pub servers: Vec<Listed>,

@@ -46,6 +46,9 @@ impl GroupState {
             Command::LearnFiles { cluster, server, files } => {
                 self.cluster_mut(&cluster)?.learn_files(&server, files)
             }
+            Command::RecordKey { cluster, server, before, key } => {
+                self.cluster_mut(&cluster)?.record_key(&server, before, key)
+            }
             Command::LearnTraits { cluster, server, traits } => {
                 self.cluster_mut(&cluster)?.learn_traits(&server, *traits)
             }

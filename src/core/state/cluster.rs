@@ -72,6 +72,9 @@ pub struct Member {
     /// Where its files are, as found on its host while it ran; `None` until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub files: Option<Files>,
+    /// The key that it must show in a TLS handshake before it gets a password. `None`: it has shown none yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls_key: Option<crate::model::ServerKey>,
     /// Its commits may not be on disk: it has reached [`crate::model::Durability::Relaxed`], and has not been flushed,
     /// rebuilt or accepted by an operator since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -402,6 +405,7 @@ impl Member {
             guard: None,
             guards: Runs::default(),
             files: None,
+            tls_key: None,
             is_unflushed: false,
             way_back: Default::default(),
             traits: Traits::default(),

@@ -96,6 +96,17 @@ pub enum Command {
         /// Its files.
         files: Files,
     },
+    /// Sets [`super::Member::tls_key`].
+    RecordKey {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// The value that the decision was made on.
+        before: Option<crate::model::ServerKey>,
+        /// The new value.
+        key: Option<crate::model::ServerKey>,
+    },
     /// Notes the newest known traits of a server.
     LearnTraits {
         /// The cluster.
@@ -532,6 +543,7 @@ impl Command {
             | Command::Adopt { cluster, .. }
             | Command::Identify { cluster, .. }
             | Command::LearnFiles { cluster, .. }
+            | Command::RecordKey { cluster, .. }
             | Command::LearnTraits { cluster, .. }
             | Command::LearnDuties { cluster, .. }
             | Command::OpenAttempt { cluster, .. }
@@ -625,6 +637,7 @@ impl Command {
                 GroupState::RECORDS_ROUTINES
             }
             Command::LearnFiles { .. } | Command::LearnDuties { .. } => GroupState::AUDITS,
+            Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
             Command::Access { .. } => GroupState::HAS_ACCESS,
             Command::LearnTraits { .. } => GroupState::CHECKS_PREMISES,
             Command::Abandon { calls, .. } if !calls.is_empty() => 20,
@@ -687,6 +700,7 @@ impl Command {
             Command::Adopt { .. } => "adopt",
             Command::Identify { .. } => "identify",
             Command::LearnFiles { .. } => "learn_files",
+            Command::RecordKey { .. } => "record_key",
             Command::LearnTraits { .. } => "learn_traits",
             Command::LearnDuties { .. } => "learn_duties",
             Command::OpenAttempt { .. } => "open_attempt",

@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterState, Member, Reply, apply::Applied};
-use crate::model::{Duties, Epoch, Files, Rejection, ServerDefinition, ServerName, Traits};
+use crate::model::{
+    Duties, Epoch, Files, Rejection, ServerDefinition, ServerKey, ServerName, Traits,
+};
 
 /// The primary's duties, and the server that last had them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +41,21 @@ impl ClusterState {
 
     pub(super) fn learn_files(&mut self, server: &ServerName, files: Files) -> Applied {
         self.member_mut(server)?.files = Some(files);
+        Ok(Reply::Ok)
+    }
+
+    pub(super) fn record_key(
+        &mut self,
+        server: &ServerName,
+        before: Option<ServerKey>,
+        key: Option<ServerKey>,
+    ) -> Applied {
+        let member = self.member_mut(server)?;
+        if member.tls_key != before && member.tls_key != key {
+            let why = format!("another TLS key of {server} was recorded meanwhile");
+            return Err(Rejection::NotNow { why });
+        }
+        member.tls_key = key;
         Ok(Reply::Ok)
     }
 

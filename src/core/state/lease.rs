@@ -108,6 +108,7 @@ impl ClusterState {
             admin_account: self.definition.admin_account_on(defined).clone(),
             server: self.located(server)?,
             uuid: self.members.get(server)?.uuid.clone(),
+            tls_key: self.members.get(server)?.tls_key.clone(),
             writer: self.definition.writer.clone(),
             readers: self.definition.readers.clone(),
             keeps_waits: self.definition.mode.counts_acks(),

@@ -105,7 +105,8 @@ impl Rig {
         let shared =
             Shared::new(settings, tls::to_clients(None).unwrap(), mpsc::unbounded_channel().0);
         let answer = answer(0, "db1", Writes::Open, None);
-        *lock(&shared.to_servers) = Some(ToServers::new(&answer).into());
+        *lock(&shared.to_servers) =
+            Some(ToServers::of(answer.ssl_mode, "", Default::default()).into());
         shared
             .routes
             .send_replace(Route { routing: Some(answer.routing), ..Route::default() }.into());

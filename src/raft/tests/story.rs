@@ -584,6 +584,9 @@ fn identity_and_flushing(story: &mut Story) {
 fn interval_and_restore(story: &mut Story) {
     story.fail_over();
     story.put("note_interval", json!({"passed_ms": 60_000}));
+    let key = |digit: &str| format!("SHA256:{}", digit.repeat(64));
+    story.put("record_key", json!({"server": "db3", "key": key("a")}));
+    story.put("record_key", json!({"server": "db3", "before": key("a"), "key": key("b")}));
     let error = json!({"logged_at": 1_700_000_000_000_000_u64, "received": ""});
     story.put("doubt_rows", json!({"server": "db3", "reason": "skipped", "error": error}));
     let inheritance = json!({

@@ -84,6 +84,8 @@ struct Signals {
     lacks: BTreeSet<String>,
     /// The new SSH logins that it lacks.
     lacked_logins: BTreeMap<ServerName, String>,
+    /// The servers whose TLS key it refuses, each with the reason.
+    refused_keys: BTreeMap<ServerName, String>,
     /// The clients of each VIP.
     clients: BTreeMap<String, clients::Clients>,
     requester: Option<Requester>,
@@ -115,6 +117,9 @@ impl Inner {
         {
             seen.lacks =
                 signals.lacks.iter().chain(signals.lacked_logins.values()).cloned().collect();
+            let refused = signals.refused_keys.iter();
+            seen.lacks
+                .extend(refused.map(|(server, why)| format!("a new login to {server}: {why}")));
         }
     }
 
@@ -449,6 +454,20 @@ impl Live {
         lacked.extend(lack.map(|it| (server.clone(), it)));
         inner.show_lacks(cluster);
         has_changed
+    }
+
+    /// Records the servers whose TLS key this manager refuses.
+    pub(super) fn refuses_keys(
+        &self,
+        cluster: &ClusterName,
+        refused: BTreeMap<ServerName, String>,
+    ) {
+        let mut inner = self.held();
+        let Some(signals) = inner.signals.get_mut(cluster) else { return };
+        if signals.refused_keys != refused {
+            signals.refused_keys = refused;
+            inner.show_lacks(cluster);
+        }
     }
 
     /// Records whether a publisher refuses this follower's secret.

@@ -146,9 +146,10 @@ impl Work<'_> {
             return self.fail(Broken::Disk(error));
         }
         let (source, logins) = (store.record.source.clone(), store.record.logins.clone());
+        let keys = self.context.tls_keys(&store.record);
         let pairing = self.context.pairing(store);
         self.link = Link::Connecting(
-            session::open(source, logins, store.received.clone(), acknowledges, pairing)
+            session::open(source, (logins, keys), store.received.clone(), acknowledges, pairing)
                 .boxed_local(),
         );
     }

@@ -89,7 +89,9 @@ async fn binlog_files_of_a_damaged_copy_outlive_a_new_copy_and_a_removal() {
             true => WitnessCommand::Forget,
             false => WitnessCommand::Copy { directory, from: up_to(1), saves_beyond: None, source },
         };
-        let answer = witness.command("app1", Order { token: token(3), command, login: None }).await;
+        let answer = witness
+            .command("app1", Order { token: token(3), command, login: None, tls_keys: None })
+            .await;
         assert_eq!(answer.unwrap().facts.damage, None);
         let saved = fs::read_dir(dir.path().join("app1.saved")).unwrap();
         let saved: Vec<_> = saved.map(|it| fs::read(it.unwrap().path()).unwrap()).collect();

@@ -570,6 +570,7 @@ fn told(command: &Command) -> String {
         | Command::RenewIdentity { .. }
         | Command::NoteFlushing { .. }
         | Command::NoteEntrant { .. }
+        | Command::RecordKey { .. }
         | Command::NoteInterval { .. }
         | Command::Restore { .. }
         | Command::AdvanceTime { .. } => String::new(),

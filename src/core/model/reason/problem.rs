@@ -399,10 +399,12 @@ codes! {
         sentence: format!("manager {manager} lacks {what}"),
         cause: "The cluster configuration names an account or a hook script that this manager does \
             not have. Or a script or a fence agent failed its self-test. Or a new SSH login of this manager has \
-            failed, which it tries each hour; it still uses a session that is open.",
+            failed, which it tries each hour; it still uses a session that is open. Or a server shows another TLS key than its \
+            recorded one, and its host has not confirmed the new key.",
         remedy: "On that manager, add passwords to the secrets file or to secrets.d, and scripts to \
             hooks_dir. Install a missing fence agent, or correct its options in the cluster file. For an SSH \
-            login, correct the key, the host key or the account. No restart is needed.",
+            login, correct the key, the host key or the account. For a TLS key, compare it on the server's host, and run the \
+            printed command. No restart is needed.",
         examples: [Self::ManagerLacks { manager: 2, what: "the password of account \"repl\"".into() }],
     }
 
