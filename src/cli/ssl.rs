@@ -44,7 +44,7 @@ pub struct Ssl {
     #[arg(long, value_name = "MODE", ignore_case = true)]
     #[arg(requires_ifs = [("verify_ca", "ssl_ca"), ("verify_identity", "ssl_ca")])]
     pub ssl_mode: Option<SslMode>,
-    /// The CA of the servers' certificates; without it they are not verified
+    /// The CA of the servers' certificates; without it each server must keep the key of its first contact
     #[arg(long, value_name = "FILE")]
     pub ssl_ca: Option<PathBuf>,
     /// The client certificate, if the account requires one

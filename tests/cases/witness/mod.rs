@@ -6,6 +6,7 @@ mod history;
 mod operation;
 mod readiness;
 mod recovery;
+mod server_keys;
 mod trust;
 
 use conclave_lab::{
