@@ -202,25 +202,20 @@ impl Check {
         Finding { check: self, server: server.name.clone(), need, age, is_awaited }
     }
 
-    /// The row's findings as blockers. Most of them matter only on a candidate.
-    fn blockers(
-        &'static self,
-        case: Case<'_>,
-        name: &ServerName,
-        is_candidate: bool,
-    ) -> Vec<Blocker> {
-        let facts = case.facts(name).filter(|_| is_candidate && self.effect == Effect::RanksLast);
-        match (&self.test, facts.zip(case.cluster.definition.server(name))) {
-            (Test::OfAnyRole(test), _) => test(case.cluster, case.seen, name),
-            (Test::OfCandidate(test), Some(_)) => test(case, name),
-            (_, Some((facts, server))) => {
-                let found = self.judge(Subject::of(case, server, facts));
-                found
-                    .map(|it| Blocker::Setting { what: it.need.what, is_fatal: false })
-                    .into_iter()
-                    .collect()
+    /// The row's blockers. Most of them matter only on a candidate.
+    fn blockers(&self, case: Case<'_>, name: &ServerName, is_candidate: bool) -> Vec<Blocker> {
+        match self.test {
+            Test::OfAnyRole(test) => test(case.cluster, case.seen, name),
+            Test::OfCandidate(test)
+                if is_candidate
+                    && case.facts(name).is_some()
+                    && case.cluster.definition.server(name).is_some() =>
+            {
+                test(case, name)
             }
-            (_, None) => Vec::new(),
+            Test::OfCandidate(_) | Test::Plain(_) | Test::Variables(..) | Test::Several(_) => {
+                Vec::new()
+            }
         }
     }
 }
@@ -232,8 +227,7 @@ pub fn of_server(
     wanted: impl Fn(&Check) -> bool,
 ) -> Vec<Finding> {
     let subject = case.seen.last_answer(&server.name).map(|facts| Subject::of(case, server, facts));
-    let plain = subject.map(|it| unmet(it, |row| wanted(row) && row.effect != Effect::RanksLast));
-    let mut found = plain.unwrap_or_default();
+    let mut found = subject.map(|it| unmet(it, &wanted)).unwrap_or_default();
     let is_candidate = is_candidate(case, server);
     for row in
         TABLE.iter().filter(|it| wanted(it) && it.modes.contains(&case.cluster.definition.mode))

@@ -79,6 +79,7 @@ const fn row(
     test: fn(Subject<'_>) -> Option<Need>,
     requirement: &'static str,
 ) -> Check {
+    assert!(!matches!(effect, RanksLast), "the ranking reads only blockers");
     with(code, modes, effect, stake, Test::Plain(test), requirement)
 }
 
