@@ -17,9 +17,6 @@ use conclave_sim::rng::Rng;
 /// Choices by chance come from this; it is printed with the results.
 const SEED: u64 = 7;
 
-// The release ac65961 has this signature.
-const _: fn(&mut Stage<'static>) -> anyhow::Result<()> = Stage::start_clients;
-
 fn plan(nemesis: Nemesis, name: &str) -> Plan {
     let program = programs::built().expect("the program to test");
     Plan {

@@ -10,10 +10,6 @@ use conclave_core::{
 use super::{catalogue, handle::crowded_rack};
 use crate::raft::MemberNode;
 
-/// The note for a configuration that was stored without `adaptive_silence`.
-pub const FIXED_SILENCE: &str = "adaptive_silence stays off, because not all managers are known to support it; \
-    upgrade them, then apply the file again";
-
 /// A rejection with its remedy.
 pub fn rejection(rejection: &Rejection) -> String {
     match rejection {

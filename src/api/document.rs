@@ -284,7 +284,7 @@ pub struct ClusterDocument {
     /// The cause that an operator must know first; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub headline: Option<Headline>,
-    /// How far the cluster is protected against the failure of its primary; missing: the leader is older than 0.2.2.
+    /// How far the cluster is protected against the failure of its primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<ProtectionDocument>,
     /// Whether the policy has `heal = true`.

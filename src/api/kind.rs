@@ -354,11 +354,7 @@ impl ReportDocument {
 impl ClusterDocument {
     /// Whether the cluster was paused with exactly this reason.
     pub fn is_paused_for(&self, reason: &str) -> bool {
-        match &self.pause_reason {
-            Some(given) => given == reason,
-            // Managers of version 0.1 send only "NAME (REASON)".
-            None => self.paused.as_ref().is_some_and(|by| by.ends_with(&format!(" ({reason})"))),
-        }
+        self.pause_reason.as_deref() == Some(reason)
     }
 }
 

@@ -82,7 +82,11 @@ impl Story {
         let mut definition = config::cluster::parse("app1.toml", text).unwrap();
         change(&mut definition);
         let count = definition.servers.len();
-        let mut story = Self { group: GroupState::default(), index: 1, term: 4 };
+        let mut story = Self {
+            group: GroupState { format: GroupState::SUPPORTED, ..GroupState::default() },
+            index: 1,
+            term: 4,
+        };
         story.tell(Command::ApplyDefinition {
             definition: Box::new(definition),
             replaces: None,

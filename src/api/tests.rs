@@ -99,10 +99,6 @@ fn first_line_says_whether_a_failover_would_work() {
     let mut status = status(&Story::adopted().seen(healthy()));
     assert!(first_line(&status).starts_with("app1 is protected: "));
     assert!(first_line(&status).ends_with("WARNING (managers)"));
-    // A leader older than 0.2.2 sends no level.
-    status.clusters[0].protection = None;
-    status.clusters[0].forecasts[2].to = None;
-    assert!(first_line(&status).starts_with("app1 is partly protected: no failover if the host"));
     status.is_complete = false;
     assert!(first_line(&status).starts_with("app1 is in an unknown state: "));
     // A manager without a leader still computes forecasts, but no failover can be decided.

@@ -51,26 +51,22 @@ impl<'a> Job<'a> {
         )
     }
 
-    /// The job's dry run. It is empty if the leader runs an older version, or if the caller is no admin.
+    /// The job's dry run. It is empty if the caller is no admin.
     pub async fn plan_if_offered(self) -> Result<JobDocument, Failure> {
         Ok(self.offered_plan().await?.unwrap_or_default())
     }
 
-    /// The same, with `None` in those cases.
+    /// The same, with `None` in that case.
     pub async fn offered_plan(self) -> Result<Option<JobDocument>, Failure> {
         let ask = async |there: &mut AdminClient<_>, ask| match there.job(ask).await {
-            Err(status)
-                if matches!(status.code(), Code::Unimplemented | Code::PermissionDenied) =>
-            {
-                Ok(Response::new(None))
-            }
+            Err(status) if status.code() == Code::PermissionDenied => Ok(Response::new(None)),
             answer => answer.map(|it| it.map(Some)),
         };
         let answer = tell(self.reach.managers()?.any().await?, self.request(true, 0), ask).await?;
         answer.map(|it| read(&it)).transpose()
     }
 
-    /// The job's dry run. A leader of an older version gives an error.
+    /// The job's dry run.
     pub async fn plan(self) -> Result<JobDocument, Failure> {
         self.ask(true, 0).await
     }

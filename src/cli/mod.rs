@@ -149,8 +149,6 @@ enum Command {
     Completions(manual::CompletionsArgs),
     ManPages(manual::ManPagesArgs),
     #[command(hide = true)]
-    Harden(harden::Args),
-    #[command(hide = true)]
     Turnstile(turnstile::Args),
     #[command(hide = true)]
     ManagerFiles(fleet::files::Args),
@@ -272,7 +270,6 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Undrain(args) => drain::undrain(&reach, args).await,
             Command::Pause(args) => pause::pause(&reach, args).await,
             Command::Resume(args) => pause::resume(&reach, args).await,
-            Command::Harden(args) => harden::run(&reach, args).await,
             Command::Init(args) => init::run(&reach, args).await,
             Command::Uninstall(args) => fleet::uninstall::run(&reach, args).await,
             Command::ManagerFiles(args) => fleet::files::run(&args),

@@ -172,12 +172,8 @@ impl Calls {
         let answer = there
             .proxy(ProxyRequest { caller: caller(), cluster: self.cluster.clone(), ..request })
             .await;
-        let answer = answer.map_err(|status| match status.code() {
-            tonic::Code::Unimplemented => {
-                format!("manager at {address}: its version knows no proxies; upgrade it")
-            }
-            _ => format!("manager at {address}: {}", status.message()),
-        })?;
+        let answer =
+            answer.map_err(|status| format!("manager at {address}: {}", status.message()))?;
         read(answer.get_ref()).map_err(|failure| failure.text)
     }
 }

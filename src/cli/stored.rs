@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     api::{
-        advice,
         document::{
             ClusterDocument, ClusterLine, ClusterListDocument, ClusterShowDocument, StatusDocument,
         },
@@ -91,24 +90,5 @@ pub(super) async fn deliver(
     }
     let json = serde_json::to_string(definition).map_err(Failure::refused)?;
     let ask = ClusterApplyRequest { caller: caller(), definition: json, ..terms };
-    // A leader of the release ac65961 cannot read these two keys, which only save time.
-    let mut older = definition.clone();
-    (older.policy.adaptive_silence, older.policy.needs_sync_relay_log) = (false, true);
-    let older = serde_json::to_string(&older).map_err(Failure::refused)?;
-    ensure(&reach.managers()?, ask, async |there, ask| {
-        match there.cluster_apply(ask.clone()).await {
-            Err(status)
-                if status.code() == tonic::Code::InvalidArgument && older != ask.definition =>
-            {
-                let ask = ClusterApplyRequest { definition: older.clone(), ..ask };
-                let mut reply = there.cluster_apply(ask).await?;
-                reply.get_mut().warnings.extend(
-                    definition.policy.adaptive_silence.then(|| advice::FIXED_SILENCE.into()),
-                );
-                Ok(reply)
-            }
-            other => other,
-        }
-    })
-    .await
+    ensure(&reach.managers()?, ask, async |there, ask| there.cluster_apply(ask).await).await
 }

@@ -1,7 +1,4 @@
-use conclave_core::{
-    model::{Actor, ClusterDefinition, PublisherKind},
-    state::{Command, GroupState},
-};
+use conclave_core::model::{ClusterDefinition, PublisherKind};
 
 use crate::config::{ConfigError, cluster, reference_tests::uncommented};
 
@@ -23,35 +20,24 @@ fn every_kind_is_read_back_from_its_own_output() {
 }
 
 #[test]
-fn key_defaults_to_that_of_orchestrator_and_the_group_must_know_publishers() {
-    let mut definition =
+fn key_defaults_to_that_of_orchestrator() {
+    let definition =
         parse("kind = 'consul'; addresses = ['https://a:8500', 'http://[::1]:8500/']").unwrap();
-    // The default needs a later format.
-    definition.policy.needs_sync_relay_log = true;
     assert_eq!(
         definition.policy.publishers[0].kind,
         PublisherKind::Consul { key: "mysql/master/app1".into() }
     );
     assert_eq!(definition.destinations().map(|it| it.name).collect::<Vec<_>>(), ["consul"]);
-    let apply = Command::ApplyDefinition {
-        definition: Box::new(definition),
-        replaces: None,
-        actor: Actor::Group,
-    };
-    assert_eq!(apply.since(), GroupState::HAS_PUBLISHERS);
 }
 
 #[test]
-fn kubernetes_needs_format_19_and_a_cluster_name_that_fits_a_label() {
+fn kubernetes_needs_a_cluster_name_that_fits_a_label() {
     let definition =
         parse("kind = 'kubernetes'; addresses = ['https://a']; namespace = 'db'").unwrap();
     let servers: Vec<_> = definition.destinations().flat_map(|it| it.servers).collect();
     assert_eq!(servers, ["a".into(), "b".into()]);
     let unfit = cluster::parse("f", &cluster::to_toml(&definition).replace("app1", "app1_"));
     assert!(unfit.unwrap_err().to_string().contains("cannot be the value of a label"));
-    let definition = Box::new(definition);
-    let apply = Command::ApplyDefinition { definition, replaces: None, actor: Actor::Group };
-    assert_eq!(apply.since(), 19);
 }
 
 #[test]

@@ -125,7 +125,11 @@ pub struct Group {
 impl Group {
     /// Nothing is defined yet.
     pub fn empty() -> Self {
-        Self { state: GroupState::default(), index: 0, log: Vec::new() }
+        Self {
+            state: GroupState { format: GroupState::SUPPORTED, ..GroupState::default() },
+            index: 0,
+            log: Vec::new(),
+        }
     }
 
     /// That definition, with db1 adopted as primary.

@@ -4,8 +4,6 @@
 //! leave. `follow` asks the managers, and `route` turns their answers into one route for all sessions.
 //!
 //! `link` lends the same logins to `conclave witness`. `beacon` shows the same route to a load balancer.
-//!
-//! This crate serves the `conclave` program. Its items may change in any release.
 
 mod accept;
 mod ackers;

@@ -17,15 +17,14 @@ use conclave_core::{
     model::{Ballot, ClusterName, ManagerId, Micros, Nonce, ServerName},
     ports::Clock,
 };
-use futures::future::try_join_all;
 use pb::{
-    BallotAnswer, BallotAnswers, Question as Asked, Questions, Trouble, TroubleTaken, Troubles,
+    BallotAnswers, Question as Asked, Questions, Trouble, TroubleTaken, Troubles,
     ballots_client::BallotsClient,
     ballots_server::{Ballots, BallotsServer},
 };
 use tokio::time::timeout;
 use tonic::{
-    Code, Request, Response, Status,
+    Request, Response, Status,
     transport::{Channel, ClientTlsConfig},
 };
 
@@ -113,19 +112,6 @@ impl Ballots for Booth {
         let reply =
             own.map(|it| pb::CertificateReply { expires_s: it.expires_s, sha256: it.sha256 });
         Ok(Response::new(reply.unwrap_or_default()))
-    }
-
-    async fn ask(&self, request: Request<Asked>) -> Result<Response<BallotAnswer>, Status> {
-        let asked = request.into_inner();
-        self.check(&asked.group, asked.target)?;
-        Ok(Response::new(BallotAnswer { ballot: self.answer(asked)? }))
-    }
-
-    async fn nudge(&self, request: Request<Trouble>) -> Result<Response<TroubleTaken>, Status> {
-        let told = request.into_inner();
-        self.check(&told.group, told.target)?;
-        self.take(told);
-        Ok(Response::new(TroubleTaken {}))
     }
 
     async fn ask_all(
@@ -277,7 +263,7 @@ impl Booths {
     }
 }
 
-/// The ballots, in the order of the questions. A manager of an older version is asked one by one.
+/// The ballots, in the order of the questions.
 async fn ask_all(
     mut client: BallotsClient<Channel>,
     questions: Vec<Asked>,
@@ -285,17 +271,7 @@ async fn ask_all(
     let Some(Asked { group, target, from, .. }) = questions.first().cloned() else {
         return Ok(BallotAnswers::default());
     };
-    let all = Questions { group, target, from, questions: questions.clone() };
-    match client.ask_all(all).await {
-        Err(status) if status.code() == Code::Unimplemented => {}
-        other => return other.map(Response::into_inner),
-    }
-    let one = |asked| {
-        let mut client = client.clone();
-        async move { client.ask(asked).await.map(|answer| answer.into_inner().ballot) }
-    };
-    let ballots = try_join_all(questions.into_iter().map(one)).await?;
-    Ok(BallotAnswers { ballots, ..BallotAnswers::default() })
+    client.ask_all(Questions { group, target, from, questions }).await.map(Response::into_inner)
 }
 
 async fn nudge_all(
@@ -305,12 +281,5 @@ async fn nudge_all(
     let Some(Trouble { group, target, from, .. }) = troubles.first().cloned() else {
         return Ok(());
     };
-    match client.nudge_all(Troubles { group, target, from, troubles: troubles.clone() }).await {
-        Err(status) if status.code() == Code::Unimplemented => {}
-        other => return other.map(drop),
-    }
-    for told in troubles {
-        client.nudge(told).await?;
-    }
-    Ok(())
+    client.nudge_all(Troubles { group, target, from, troubles }).await.map(drop)
 }

@@ -2,8 +2,6 @@
 //!
 //! Each cluster has a `keeper` on a thread of its own, so a disk that stalls delays no other cluster. The keeper reads the
 //! primary's `stream`, appends it to the `store`, syncs, and only then acknowledges. `serve` sends a sealed copy to a candidate.
-//!
-//! This crate serves the `conclave` program. Its items may change in any release.
 
 // The witness measures silence and the age of files. No decision about safety depends on a clock.
 #![allow(clippy::disallowed_methods)]

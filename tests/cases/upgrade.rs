@@ -84,6 +84,31 @@ fn managers_of_two_versions_fail_over_and_hand_over_and_go_on_as_the_newer_one()
 }
 
 #[test]
+#[ignore = "needs a release before 0.2.3: CONCLAVE_BEFORE=/path/to/conclave"]
+fn older_release_is_named_until_all_managers_are_upgraded_and_the_group_then_fails_over() {
+    let before = env::var("CONCLAVE_BEFORE").expect("CONCLAVE_BEFORE names the program");
+    let lab = stand::prepared_lab();
+    let mut group = Group::start_all(&lab, GroupSpec::new(&before)).unwrap();
+    group.use_program(crate::program());
+    for name in ["m1", "m2"] {
+        replaced(&mut group, name, crate::program());
+    }
+    group.kill("m3").unwrap();
+    stand::wait("the warning", || warns(&group, "upgrade and start manager 3 now"));
+    let refused = stand::say(&group, "client", &["pause", "app1"]);
+    assert!(!refused.status.success() && refused.stderr.contains("before 0.2.3"), "{refused:?}");
+
+    group.start_by("m3", crate::program()).unwrap();
+    stand::wait("the newest format", || format(&group) == u64::from(GroupState::FORMAT));
+    let old = group.wait_healthy(SOON).unwrap()["primary"].as_str().unwrap().to_owned();
+    let mut writer = stand::writer(&lab);
+    lab.host(&old).unwrap().kill_mysqld().unwrap();
+    let primary = stand::new_primary(&group, &old);
+    stand::writes_again(&mut writer, stand::now());
+    stand::nothing_lost(&lab, writer, &primary);
+}
+
+#[test]
 #[ignore = "needs an earlier version with witnesses: CONCLAVE_BEFORE=/path/to/conclave"]
 fn witnesses_keep_their_copies_through_an_upgrade_and_a_downgrade() {
     let before = env::var("CONCLAVE_BEFORE").expect("CONCLAVE_BEFORE names the program");

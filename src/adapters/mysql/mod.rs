@@ -157,10 +157,6 @@ pub struct MysqlPort {
     shared: Arc<Shared>,
 }
 
-// The release ac65961 has these traits. tokio's mutex lacks them, but guards only a cache.
-impl std::panic::UnwindSafe for MysqlPort {}
-impl std::panic::RefUnwindSafe for MysqlPort {}
-
 /// Cluster, account, host and port.
 type Key = (ClusterName, String, String, u16);
 

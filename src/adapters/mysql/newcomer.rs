@@ -10,7 +10,7 @@ use mysql_async::Row;
 
 use super::dialect::CLONE_LOCK;
 use super::{
-    MysqlPort, MysqlSession,
+    MysqlPort,
     fault::Fault,
     reply::{Named, Odd},
     wire::Wire,
@@ -94,22 +94,6 @@ impl MysqlPort {
             Ok(CloneProgress { done: row.value("done")?, total: row.value("total")? })
         };
         Ok(self.rows(place, sql, read, deadline).await?.pop().unwrap_or_default())
-    }
-
-    /// A session for `CLONE INSTANCE`, which [`MysqlPort::stop_clone`] can find.
-    ///
-    /// # Errors
-    /// As [`MysqlPort::newcomer`].
-    pub async fn clone_session(
-        &self,
-        place: &Place,
-        deadline: Mono,
-    ) -> Result<MysqlSession, PortError> {
-        let mut session = self.attend(place, deadline).await?;
-        let mark = format!("DO GET_LOCK({CLONE_LOCK}, 0)");
-        let fail = |fault: Fault| fault.not_done(&format!("query {}", place.server.name));
-        session.wire.run(&mark, deadline).await.map_err(fail)?;
-        Ok(session)
     }
 
     /// Stops the running clone.

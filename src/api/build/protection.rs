@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::rules::{
         server::check,
-        status::protection::{Outcome, Reason, Signs},
+        status::protection::{Reason, Signs},
     },
     model::{Guarantee, Note},
 };
@@ -16,8 +16,7 @@ use crate::api::{
     kind,
 };
 
-/// Lets a group without a leader's answer override each cluster's protection. Also fills in the protection that a leader older than
-/// 0.2.2 does not send.
+/// Lets a group without a leader's answer override each cluster's protection.
 pub(crate) fn complete(status: &mut StatusDocument) {
     let group = Signs {
         lacks_quorum: status.group.leader.is_none() || status.group.health == Health::Critical,
@@ -25,9 +24,8 @@ pub(crate) fn complete(status: &mut StatusDocument) {
         ..Signs::default()
     };
     let is_of_group = group.lacks_quorum || group.is_leader_silent;
-    for cluster in status.clusters.iter_mut().filter(|it| is_of_group || it.protection.is_none()) {
-        cluster.protection =
-            Some(document(cluster, &signs_of_older_leader(cluster, group.clone())));
+    for cluster in status.clusters.iter_mut().filter(|_| is_of_group) {
+        cluster.protection = Some(document(cluster, &group));
     }
 }
 
@@ -39,34 +37,6 @@ pub(super) fn document(cluster: &ClusterDocument, signs: &Signs) -> ProtectionDo
         words: level.words().into(),
         reason: code.into(),
         why: why(cluster, reason),
-    }
-}
-
-fn signs_of_older_leader(cluster: &ClusterDocument, group: Signs) -> Signs {
-    let has = |kind: kind::Reason| cluster.problems.iter().any(|it| it.reason.is(kind));
-    let is_awaited = |check: &str, server: &str| {
-        cluster
-            .findings
-            .iter()
-            .any(|it| it.state == CheckFinding::AWAITED && it.check == check && it.server == server)
-    };
-    let outcome = |it: &ForecastDocument| Outcome {
-        fails_over: it.to.is_some(),
-        may_lose: it.possible_loss.is_some(),
-        awaits_probes: it.awaits_probes,
-    };
-    Signs {
-        has_attempt: cluster.attempt.is_some(),
-        lacks_primary: cluster.primary.is_none(),
-        is_primary_down: has(kind::Reason::PrimaryDown),
-        do_commits_hang: has(kind::Reason::LastAckerLost),
-        has_critical_problem: cluster.problems.iter().any(|it| it.is_critical),
-        has_risk: cluster.risks.iter().any(|it| !is_awaited(&it.check, &it.server)),
-        has_unknown_check: unknown_check(cluster).is_some(),
-        has_failing_publisher: cluster.publishers.iter().any(|it| it.is_working == Some(false)),
-        awaits_audit: !cluster.awaited_audits.is_empty(),
-        outcomes: cluster.forecasts.iter().map(outcome).collect(),
-        ..group
     }
 }
 

@@ -72,7 +72,7 @@ pub struct ReportDocument {
     pub rescued: Vec<String>,
     /// Describes the transactions that were or may have been lost.
     pub loss: String,
-    /// Whether no acknowledged write is lost for certain. Managers before 0.2.1 leave it out.
+    /// Whether no acknowledged write is lost for certain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_loss_ruled_out: Option<bool>,
     /// `none`; `not_examined`, while nothing shows that all commits of the old primary have waited for their ackers; `possible`; or

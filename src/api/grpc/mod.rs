@@ -6,12 +6,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    panic::{RefUnwindSafe, UnwindSafe},
-    pin::Pin,
-    sync::Arc,
-    time::Duration,
-};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, TryStreamExt, future::ready, stream};
 use tonic::{Request, Response, Status, transport::ClientTlsConfig};
@@ -38,10 +33,6 @@ pub struct Admin<D> {
     /// Callers must show a certificate.
     has_tls: bool,
 }
-
-// The release ac65961 has these traits. The service's `dyn Peers` hides them from the compiler.
-impl<D: RefUnwindSafe> UnwindSafe for Admin<D> {}
-impl<D: RefUnwindSafe> RefUnwindSafe for Admin<D> {}
 
 impl<D> Clone for Admin<D> {
     fn clone(&self) -> Self {

@@ -1,6 +1,7 @@
 //! Tests of the service over real connections: two managers' handles on one made-up group.
 
 mod probes;
+mod upgrade;
 
 use std::{
     collections::BTreeMap,

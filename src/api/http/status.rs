@@ -97,17 +97,8 @@ impl<D: ManagerHandle> Site<D> {
             .await?
             .document()?
             .json;
-        let mut document: StatusDocument = serde_json::from_slice(json.as_bytes())
+        let document: StatusDocument = serde_json::from_slice(json.as_bytes())
             .map_err(|error| ApiError::internal(error.to_string()))?;
-        // A leader of version 0.1 sends the same forecasts without their codes.
-        for cluster in &mut document.clusters {
-            for (forecast, code) in
-                cluster.forecasts.iter_mut().zip(FAULTS).filter(|(it, _)| it.code.is_empty())
-            {
-                forecast.code = code.into();
-            }
-        }
-        crate::api::build::protection::complete(&mut document);
         let took = began.elapsed();
         let good_until = Instant::now() + (took * 4).clamp(AGE, LONGEST_AGE);
         Ok(cached

@@ -37,7 +37,7 @@ fn managers(verb: &str, members: &[GroupMember]) -> (bool, String) {
 
 impl Call {
     /// The action, the cluster and the arguments of a call that changes something.
-    fn change(&self) -> Option<(&'static str, String, String)> {
+    pub(super) fn change(&self) -> Option<(&'static str, String, String)> {
         let to = |server: &str| (!server.is_empty(), format!("to {server}"));
         Some(match self {
             Self::Failover(ask) => (
@@ -184,11 +184,8 @@ impl<D: ManagerHandle> Service<D> {
         }
         let (cluster, details) = (shortened(&cluster, NOTE), shortened(&details, NOTE));
         tracing::info!(by = ?asker.name, action, ?cluster, ?details, "an operator asks for a change");
-        // A new leader agrees on the format a moment after its election. While an older manager is in the group,
-        // the line in the leader's log is the only record.
-        if self.handle.group().format.max(self.handle.raft().common_format())
-            < GroupState::HAS_ACCESS
-        {
+        // A group in an older format can still change its members. The line in the leader's log is then the only record.
+        if matches!(call, Call::GroupChange(_)) && !self.has_format(GroupState::SUPPORTED).await {
             return self.answer(asker, call, notice).await;
         }
         let entry = AuditEntry {

@@ -14,7 +14,6 @@ use super::{
     call::{Asker, Call},
     document,
     error::ApiError,
-    route,
 };
 use crate::api::{
     advice, build,
@@ -96,18 +95,6 @@ impl<D: ManagerHandle> Service<D> {
             ApiError::invalid_argument(text)
         })?;
         let mut warnings = advice::on_definition(&definition);
-        // The release 20b5d2d sends it for every file, which must not fail during an upgrade.
-        if definition.policy.adaptive_silence && !self.has_format(GroupState::ADAPTS_SILENCE).await
-        {
-            definition.policy.adaptive_silence = false;
-            warnings.push(advice::FIXED_SILENCE.into());
-        }
-        // The release ac65961 asks for `sync_relay_log = 1` in any case.
-        if !definition.policy.needs_sync_relay_log
-            && !self.has_format(GroupState::RELAXES_FLUSHING).await
-        {
-            definition.policy.needs_sync_relay_log = true;
-        }
         self.refuse_exposed_passwords(&mut definition).await?;
         let (name, group) = (definition.name.clone(), self.handle.group());
         let mut amendments = Vec::new();
@@ -158,30 +145,13 @@ impl<D: ManagerHandle> Service<D> {
         }
     }
 
-    /// A group with an older manager records no amendment.
     pub(super) async fn amend(
         &self,
         cluster: &ClusterName,
         server: ServerName,
         amendment: Option<Amendment>,
     ) -> Result<(), ApiError> {
-        if self.handle.group().format >= GroupState::HAS_ROUTINES {
-            self.propose(Command::Amend { cluster: cluster.clone(), server, amendment }).await?;
-        }
-        Ok(())
-    }
-
-    /// Whether the group uses this format. A new group adopts it as soon as the leader knows each manager's version.
-    pub(super) async fn has_format(&self, format: u32) -> bool {
-        let until = tokio::time::Instant::now() + route::PATIENCE;
-        while self.handle.group().format < format {
-            let has_older = self.handle.raft().formats.values().any(|known| *known < format);
-            if has_older || tokio::time::Instant::now() >= until {
-                return false;
-            }
-            tokio::time::sleep(route::PAUSE).await;
-        }
-        true
+        self.propose(Command::Amend { cluster: cluster.clone(), server, amendment }).await.map(drop)
     }
 
     pub(super) async fn cluster_remove(&self, ask: ClusterRequest) -> Result<Done, ApiError> {
@@ -249,11 +219,7 @@ impl<D: ManagerHandle> Service<D> {
                 cluster.members.get(&server).is_some_and(|it| it.standing == Standing::Member);
             // A member's quarantine discards nothing yet.
             let is_quarantined = is_member && !plan.extra.is_empty();
-            if plan.rebuilds()
-                && !is_quarantined
-                && extra == plan.extra
-                && (is_member || view.group.format >= GroupState::RECORDS_ROUTINES)
-            {
+            if plan.rebuilds() && !is_quarantined && extra == plan.extra {
                 let kind = conclave_core::model::routine::Kind::Rebuild {
                     server: server.clone(),
                     discard,
@@ -280,10 +246,7 @@ impl<D: ManagerHandle> Service<D> {
             .await?;
         }
         let exit_code = u8::from(!plan.refusals.is_empty());
-        let mut answer = build::extra::rejoin(cluster, &server, &plan);
-        // During an upgrade the command line repeats this call in place of a routine.
-        answer.rebuilds &= view.group.format >= GroupState::RECORDS_ROUTINES;
-        document(&answer, exit_code)
+        document(&build::extra::rejoin(cluster, &server, &plan), exit_code)
     }
 
     pub(super) async fn cluster_take_over(

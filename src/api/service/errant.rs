@@ -37,7 +37,6 @@ impl<D: ManagerHandle> Service<D> {
         }
         let errant: GtidSet = found.gtids.parse().unwrap_or_default();
         if found.is_injected && !errant.is_exact() {
-            self.needs_interventions()?;
             self.propose(Command::AcceptErrant { cluster: name, epoch: cluster.epoch, errant })
                 .await?;
         } else if found.is_injected {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use conclave_core::{
     decide::rules::{detection::successor, failover::abandon, server::identity},
-    model::{ClusterName, MissingRows, ServerKey, ServerName},
-    state::{Command, GroupState},
+    model::{ClusterName, ServerKey, ServerName},
+    state::Command,
 };
 use tokio::time::{Instant, sleep};
 
@@ -24,23 +24,12 @@ impl<D: ManagerHandle> Service<D> {
         asker: &Asker,
         ask: InterveneRequest,
     ) -> Result<Done, ApiError> {
-        self.needs_interventions()?;
         let command = self.intervention(asker, &ask)?;
         self.propose(command).await?;
         if ask.what() == Intervention::Abandon {
             self.abandon(asker, &ask.cluster.as_str().into()).await?;
         }
         Ok(Done {})
-    }
-
-    pub(super) fn needs_interventions(&self) -> Result<(), ApiError> {
-        let format = self.handle.group().format.max(self.handle.raft().common_format());
-        match format >= GroupState::HAS_INTERVENTIONS {
-            true => Ok(()),
-            false => Err(ApiError::failed_precondition(
-                "nothing was done: a manager runs an older version, which does not know this request; upgrade it first",
-            )),
-        }
     }
 
     /// The first command of an intervention. An abandoned attempt must not start again, so that command is a pause.
@@ -121,15 +110,6 @@ impl<D: ManagerHandle> Service<D> {
                 let state = group.get(&cluster);
                 if let Some(why) = state.and_then(|it| identity::refusal(it, &server, &uuid)) {
                     return Err(ApiError::failed_precondition(format!("nothing was done: {why}")));
-                }
-                let member = state.and_then(|it| it.members.get(&server));
-                let member = member.filter(|it| {
-                    it.uuid.as_ref() == Some(&uuid) && group.format < GroupState::HEALS_IN_PLACE
-                });
-                if member.is_some_and(|it| it.missing_rows().any(MissingRows::ends_with_drain)) {
-                    return Err(ApiError::failed_precondition(format!(
-                        "nothing was done: a manager runs an older version; upgrade it, or run `conclave undrain {cluster} {server}` first"
-                    )));
                 }
                 Ok(Command::AcceptIdentity { cluster, server, uuid })
             }

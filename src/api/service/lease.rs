@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use conclave_core::{
     model::{Charge, ClusterName, Epoch, Guard, Lease, ServerName},
-    state::{ClusterState, Command, GroupState, Word},
+    state::{ClusterState, Command, Word},
 };
 
 use super::{Service, error::ApiError};
@@ -24,7 +24,8 @@ impl<D: ManagerHandle> Service<D> {
         self.known(&cluster)?;
         let guard = read(&ask.guard)?;
         let group = self.handle.group();
-        let is_stored = group.format >= GroupState::CHECKS_PREMISES;
+        // A healthy primary keeps its lease in every format, but not every format stores this field.
+        let is_stored = group.is_supported();
         let guard =
             guard.map(|guard| Guard { keeps_waits: guard.keeps_waits && is_stored, ..guard });
         let agreed = group.cluster(&cluster).map_err(|it| ApiError::not_found(it.to_string()))?;
@@ -96,8 +97,7 @@ impl<D: ManagerHandle> Service<D> {
             return self.lease_reply(&cluster, &server, Word::Unwanted);
         };
         confirmed.map_err(ApiError::unavailable)?;
-        let is_wanted = group.format >= GroupState::CHECKS_PREMISES
-            && wants_host_guard(agreed, &server, &guard.run);
+        let is_wanted = group.is_supported() && wants_host_guard(agreed, &server, &guard.run);
         let word = if is_wanted { agreed.lease_for(&server, &guard) } else { Word::Unwanted };
         let recorded = agreed.members.get(&server).and_then(|it| it.guard.as_ref());
         let is_outdated = match guard.has_closed {

@@ -21,6 +21,7 @@ mod request;
 mod rights;
 mod route;
 mod secrets;
+mod upgrade;
 
 use std::sync::Arc;
 
@@ -121,9 +122,16 @@ impl<D: ManagerHandle> Service<D> {
         let is_status = matches!(call, Call::Status(_));
         let answer = match self.route(asker, &call).await? {
             Routed::Answered(answer) => answer,
-            Routed::Here { notice } => self.answer_audited(asker, call, &notice).await?,
+            Routed::Here { notice } => {
+                self.check_format(&call).await?;
+                self.answer_audited(asker, call, &notice).await?
+            }
         };
-        if is_status { access::add_own_expiry(asker, answer) } else { Ok(answer) }
+        if is_status {
+            access::add_own_expiry(asker, self.add_old_format(answer)?)
+        } else {
+            Ok(answer)
+        }
     }
 
     /// The manager's id and version. It is the one call that needs no caller.

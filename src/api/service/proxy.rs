@@ -60,8 +60,6 @@ impl<D: ManagerHandle> Service<D> {
         if let Some(mysql) = self.handle.mysql() {
             report.unknown_keys.iter().for_each(|server| mysql.check_key(&name, server));
         }
-        // An older proxy cannot repeat that field, and would be answered again and again.
-        let prepares = report.prepared.is_some();
         let proxy = report.name.clone();
         let Some(mut port) = self.handle.proxy_port(&name, report) else {
             return Err(ApiError::failed_precondition(format!(
@@ -78,12 +76,11 @@ impl<D: ManagerHandle> Service<D> {
             let cluster =
                 group.get(&name).ok_or_else(|| ApiError::not_found("the cluster was removed"))?;
             let (cut_off, is_taken_over) = (port.cut_off, self.handle.is_taken_over(&name));
-            let (mut routing, servers, ackers) = self.handle.with_probes(&name, |seen| {
+            let (routing, servers, ackers) = self.handle.with_probes(&name, |seen| {
                 let now = SystemClock.now();
                 let known = Knowledge { cluster, seen, confirmed_at, cut_off, is_taken_over, now };
                 (known.routing(), known.servers(), known.ackers())
             });
-            routing.prepares &= prepares;
             if known.as_ref() == Some(&routing) && Instant::now() < end {
                 if let Ok(Err(_)) = timeout_at(end, port.state.changed()).await {
                     return Err(ApiError::unavailable("the manager is stopping"));

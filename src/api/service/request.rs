@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::{OperatorRequest, case::Case, rules::repair::tasks, view::place},
     model::{ClusterName, Millis, Refusal, ServerName, Switchover},
-    state::{Command, GroupState},
+    state::Command,
 };
 
 use super::{Service, call::Asker, document, error::ApiError};
@@ -76,15 +76,6 @@ impl<D: ManagerHandle> Service<D> {
             true => self.named(&ask.cluster, &ask.to)?,
             false => self.wanted(&ask.cluster, &ask.to)?,
         };
-        if ask.accept_loss {
-            self.needs_interventions()?;
-        }
-        if ask.leave_read_only && self.handle.group().format < GroupState::LEAVES_READ_ONLY {
-            return Err(ApiError::failed_precondition(
-                "a manager runs an older version, which would make the new primary writable; \
-                 nothing was done",
-            ));
-        }
         let request = OperatorRequest {
             actor: asker.actor(),
             wanted,

@@ -24,10 +24,9 @@ use crate::{
 const ROUND: Duration = Duration::from_secs(5);
 
 impl<D: ManagerHandle> Service<D> {
-    /// Without TLS any client could read the secrets. An older manager could not store them.
+    /// Without TLS any client could read the secrets.
     pub(crate) fn can_store_secrets(&self) -> bool {
         self.own_secrets().is_ok()
-            && self.handle.raft().common_format() >= conclave_core::state::GroupState::HAS_ROUTINES
     }
 
     pub(super) fn own_secrets(&self) -> Result<&Secrets, String> {

@@ -55,13 +55,3 @@ fn every_recorded_stage_is_a_known_milestone() {
     story.aborted();
     assert_eq!(milestones(&story), [Opened, Undo, Undone]);
 }
-
-#[test]
-fn long_state_from_a_released_manager_stands_below_its_row() {
-    let mut status = status(&Story::adopted().seen(healthy()));
-    status.clusters[0].servers[2].state =
-        format!("applier broken (1062: {}end)", "word ".repeat(30));
-    let text = print::status(&status, Paint::Plain);
-    let row = text.lines().find(|line| line.contains("└─ db3")).unwrap();
-    assert!(!row.contains("end)") && text.contains("end)"), "{text}");
-}

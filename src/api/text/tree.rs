@@ -17,7 +17,7 @@ const HEAD: [&str; 8] =
 /// A longer rack name is cut.
 const RACK_WIDTH: usize = 24;
 
-/// A longer state is cut. A manager of version 0.1 sends only the state with its errors.
+/// A longer state is cut.
 const STATE_WIDTH: usize = 52;
 
 /// The table. Details follow a server's row only if no problem of the cluster gives them.

@@ -221,7 +221,7 @@ async fn password(reach: &Reach, args: &Args, new: &Place) -> Result<SecretStrin
     let usual =
         Some(Path::new("/etc/conclave/secrets.toml")).filter(|it| std::fs::File::open(it).is_ok());
     let secrets = Secrets::load(args.secrets.as_deref().or(usual)).map_err(Failure::usage)?;
-    // An older manager, or one without TLS, has stored no password.
+    // A manager without TLS has stored no password.
     if let Ok(stored) = super::init::secrets(
         reach,
         SecretsRequest { cluster: args.cluster.clone(), ..Default::default() },

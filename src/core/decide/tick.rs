@@ -23,7 +23,7 @@ use crate::{
         Actor, Answer, Ballot, Cause, ClusterName, LastAckerPolicy, Micros, Opening, Refusal,
         RestartPolicy, ServerName, Tally, Term,
     },
-    state::{ClusterState, Command, GroupState},
+    state::{ClusterState, Command},
 };
 
 /// Pause between two rounds of votes while the primary is healthy. Status shows these votes.
@@ -58,6 +58,10 @@ pub fn tick_clusters(view: &View) -> Vec<Move> {
 /// The part of [`tick_clusters`] for one cluster.
 pub fn tick_one(view: &View, name: &ClusterName) -> Vec<Move> {
     let Some((case, term)) = Case::of(view, name).zip(view.term) else { return Vec::new() };
+    if !view.group.is_supported() {
+        // Status shows the votes. All other work waits for the upgrade.
+        return Vec::from_iter(case.cluster.primary().and_then(|primary| ask(case, primary, None)));
+    }
     known_to_all(view, tick_cluster(case, term))
 }
 
@@ -265,7 +269,7 @@ fn opening(case: Case<'_>, tally: &Tally, cause: Cause, request: Option<&Operato
         cause,
         leaves_read_only,
         actor: request.map_or_else(group, |request| request.actor.clone()),
-        tally: storable(tally, view.group.format),
+        tally: tally.clone(),
         wanted,
         asserted_dead: request.is_some_and(|request| request.asserted_dead),
         accepts_loss: request.is_some_and(|request| request.accepts_loss),
@@ -281,14 +285,6 @@ fn opening(case: Case<'_>, tally: &Tally, cause: Cause, request: Option<&Operato
         steps,
     };
     Move::propose(command)
-}
-
-/// The votes without the fields that an older manager would not store.
-fn storable(tally: &Tally, format: u32) -> Tally {
-    let mut tally = tally.clone();
-    let votes = tally.ballots.values_mut().filter(|_| format < GroupState::CHECKS_PREMISES);
-    votes.for_each(|vote| vote.ballot.committed = Default::default());
-    tally
 }
 
 /// Lists the reasons against a failover while the primary is suspected, so that each change in them is logged.

@@ -351,8 +351,6 @@ pub struct StepOptions {
     pub applier_ids: Vec<u64>,
     /// The server is known to have tables that cannot roll back.
     pub has_nontransactional_tables: bool,
-    /// Every manager can store [`crate::model::Obstacle::Torn`].
-    pub may_record_torn: bool,
     /// The donor has errant transactions that the server must not execute.
     pub is_donor_errant: bool,
     /// The donor of a rebuild has only transactional tables, by an audit or by an operator's word.
@@ -453,12 +451,6 @@ impl ClusterView {
         let looks = self.observations.values_mut();
         let answers = looks.filter_map(|look| look.seen.as_mut().ok());
         answers.chain(self.last_answers.values_mut()).for_each(|facts| facts.join(logs));
-    }
-
-    /// A server's state from its newest probe, however old that is.
-    #[deprecated(note = "use `answer_if_up`, or `last_answer` for a server that may have died")]
-    pub fn last_facts(&self, server: &ServerName) -> Option<&ServerFacts> {
-        self.answer_if_up(server)
     }
 
     /// A server's answer to its newest probe, however old that is. `None`: that probe has failed. This suits a question about

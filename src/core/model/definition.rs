@@ -247,11 +247,6 @@ impl ClusterDefinition {
         self.policy.filters_may_differ && !self.mode.keeps_every_write()
     }
 
-    /// Whether the managers use other accounts on some servers.
-    pub fn has_own_accounts(&self) -> bool {
-        self.servers.iter().any(|server| server.admin_account.is_some())
-    }
-
     /// Whether the managers log in with that account anywhere: accounts are replicated.
     pub fn is_for_managers(&self, account: &String) -> bool {
         self.servers.iter().any(|server| self.admin_account_on(server) == account)

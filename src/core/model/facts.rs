@@ -7,25 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Channel, GtidSet, Logs, Micros, Mono, ServerName, Syntax, gtid::Origin};
-
-/// Something looked at: known with an age, or unknown with a reason. Never a default.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Observed<T> {
-    /// Seen.
-    Known {
-        /// What was seen.
-        value: T,
-        /// How long ago the look *began*.
-        age: Micros,
-    },
-    /// Not seen.
-    Unknown {
-        /// Why not; one sentence.
-        why: String,
-    },
-}
+use super::{Channel, GtidSet, Logs, Mono, ServerName, Syntax, gtid::Origin};
 
 /// State of the thread that receives events (MySQL's old name: I/O thread).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -337,9 +319,6 @@ impl SemiSync {
 
     /// The greatest `rpl_semi_sync_source_timeout`, 49 days. A promotion sets it.
     pub const LONGEST_MS: u64 = 4_294_967_295;
-
-    /// How [`SemiSync::has_fallen_back`] is put in a sentence.
-    pub const FALLEN_BACK: &str = "Rpl_semi_sync_source_status is OFF: semi-sync has timed out and fallen back to asynchronous";
 
     /// Why commits here do not wait for so many acknowledgements, by setting; empty: they do.
     pub fn slack(&self, acks: u32) -> Vec<String> {

@@ -204,9 +204,6 @@ impl HookDefinition {
     /// Longest name.
     pub const NAME: usize = 80;
 
-    /// Longest name in the first two formats of the log.
-    pub const OLD_NAME: usize = 48;
-
     /// Usual time for a script.
     pub const DEADLINE: Millis = Millis(10_000);
 

@@ -85,8 +85,8 @@ pub use extra::{
     Discard, Doubt, FileEnd, Findings, LogFile, LogMark, Rejoin, Saved, Suspicion, Trail,
 };
 pub use facts::{
-    Applier, Boot, Conditions, Family, Inbound, LinkOptions, LogPoint, Observation, Observed,
-    Receiver, ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
+    Applier, Boot, Conditions, Family, Inbound, LinkOptions, LogPoint, Observation, Receiver,
+    ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Logs, Origin, PositionMapping};
 pub use hook::{HookCall, HookDefinition, HookEvent, HookPassword, MhaHook, MhaScript};
@@ -115,9 +115,8 @@ pub use publisher::{
 pub use reason::{Note, Problem, Refusal, Rejection};
 pub use receive_rate::ReceiveRate;
 pub use record::{
-    Actor, Attempt, Cause, Election, EntryNine, FirstCommit, Mark, Opening, Outcome,
-    PointOfNoReturn, PrimaryTerm, Ranked, Stage, StepEvidence, StepKind, StepOutcome, StepRecord,
-    StepRun,
+    Actor, Attempt, Cause, Election, FirstCommit, Mark, Opening, Outcome, PointOfNoReturn,
+    PrimaryTerm, Ranked, Stage, StepEvidence, StepKind, StepOutcome, StepRecord, StepRun,
 };
 pub use rescue::{Amount, Applied, DiskLog, Known, LogPiece, Obstacle, Progress, Rescue, Unit};
 pub use retry::Retry;

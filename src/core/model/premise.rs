@@ -194,29 +194,8 @@ impl Traits {
 
     /// These traits without the fields that a manager of this format would not store.
     pub(crate) fn storable(mut self, format: u32) -> Traits {
-        if let Some(Supervision::Unit { lacks_control, has_old_systemd, .. }) =
-            &mut self.supervision
-            && format < 22
-        {
-            (*lacks_control, *has_old_systemd) = (false, false);
-        }
         self.server_id.take_if(|_| format < 23);
-        match format {
-            22.. => self,
-            20.. => Traits { waits_since: None, takes_server_id: None, ..self },
-            _ => Traits {
-                harmful: None,
-                binlog_filters: None,
-                lacked: None,
-                writable_start: None,
-                waits_since: None,
-                delay_seconds: None,
-                had_filters: false,
-                was_inexact: false,
-                takes_server_id: None,
-                ..self
-            },
-        }
+        self
     }
 
     /// Whether systemd is known to start mysqld again after it was killed.

@@ -231,7 +231,7 @@ pub struct ProxyAnswer {
     /// The keys that the servers must show, unless an authority verifies them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tls_keys: ServerKeys,
-    /// All servers of the cluster. An older manager sends none.
+    /// All servers of the cluster.
     #[serde(default)]
     pub servers: Vec<Listed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

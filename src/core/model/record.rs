@@ -120,9 +120,6 @@ pub struct PointOfNoReturn {
     pub executed: GtidSet,
 }
 
-/// The name of [`PointOfNoReturn`] in version 0.1.
-pub use PointOfNoReturn as EntryNine;
-
 /// The stage of an attempt. Each variant holds the facts that its stage needs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "stage", rename_all = "snake_case")]
@@ -181,11 +178,6 @@ impl Stage {
             Stage::Promote { entry } | Stage::Repoint { entry } => Some(entry),
             Stage::Freeze | Stage::Recover { .. } | Stage::Undo { .. } => None,
         }
-    }
-
-    /// The name of [`Self::point_of_no_return`] in version 0.1.
-    pub fn entry_nine(&self) -> Option<&EntryNine> {
-        self.point_of_no_return()
     }
 }
 

@@ -18,7 +18,7 @@ pub struct Succession {
     pub received: GtidSet,
     /// The acknowledgements that a commit needed.
     pub acks: u32,
-    /// The stopped replicas and sealed witnesses that had no further transaction. Only a manager of 0.2.2 reads it.
+    /// The stopped replicas and sealed witnesses that had no further transaction.  No rule reads it, but the stored records have it.
     pub level: BTreeSet<ServerName>,
     /// A position in the old primary's binlog that a replica had executed.
     pub up_to: Option<LogPoint>,

@@ -265,7 +265,6 @@ pub enum StepKind {
 struct Row {
     code: &'static str,
     site: Site,
-    format: u32,
     /// The stages of an attempt in which it may begin. A step without any is only a repair task.
     stages: &'static [StageName],
 }
@@ -299,74 +298,71 @@ impl StepKind {
     fn row(&self) -> Row {
         use {Site::*, StageName::*};
         const FORWARD: &[StageName] = &[Freeze, Recover, Promote, Repoint];
-        let (code, site, format, stages): (_, _, _, &[StageName]) = match self {
-            Self::Level { .. } =>          ("level",            Server, 1,  &[Freeze]),
-            Self::CloseForWrites { .. } => ("close_for_writes", Server, 1,  &[Freeze]),
+        let (code, site, stages): (_, _, &[StageName]) = match self {
+            Self::Level { .. } =>          ("level",            Server, &[Freeze]),
+            Self::CloseForWrites { .. } => ("close_for_writes", Server, &[Freeze]),
             // These two run on the old primary of a switchover, once the new primary has the VIPs.
-            Self::CutClients =>            ("cut_clients",      Server, 1,  &[Promote, Repoint]),
-            Self::DropVips { .. } =>       ("drop_vips",        Host,   1,  &[Promote, Repoint]),
-            Self::Reopen { .. } =>         ("reopen",           Server, 1,  &[Undo]),
-            Self::StopReceiver =>          ("stop_receiver",    Server, 1,  &[Freeze]),
-            Self::Fence { .. } =>          ("fence",            Host,   1,  FORWARD),
-            Self::CatchUp { .. } =>        ("catch_up",         Server, 1,  &[Recover]),
-            Self::Apply { .. } =>          ("apply",            Server, 1,  &[Recover]),
-            Self::ReadLog =>               ("read_log",         Server, 1,  &[Freeze]),
+            Self::CutClients =>            ("cut_clients",      Server, &[Promote, Repoint]),
+            Self::DropVips { .. } =>       ("drop_vips",        Host,   &[Promote, Repoint]),
+            Self::Reopen { .. } =>         ("reopen",           Server, &[Undo]),
+            Self::StopReceiver =>          ("stop_receiver",    Server, &[Freeze]),
+            Self::Fence { .. } =>          ("fence",            Host,   FORWARD),
+            Self::CatchUp { .. } =>        ("catch_up",         Server, &[Recover]),
+            Self::Apply { .. } =>          ("apply",            Server, &[Recover]),
+            Self::ReadLog =>               ("read_log",         Server, &[Freeze]),
             // Replicas without GTIDs get their missing transactions before they are repointed.
-            Self::Rescue { .. } =>         ("rescue",           Server, 1,  &[Recover, Repoint]),
-            Self::Detach =>                ("detach",           Server, 1,  &[Promote]),
+            Self::Rescue { .. } =>         ("rescue",           Server, &[Recover, Repoint]),
+            Self::Detach =>                ("detach",           Server, &[Promote]),
             // Before the point of no return, only a switchover repoints a replica. See `Attempt::allows`.
-            Self::Follow { .. } =>         ("follow",           Server, 1,  &[Freeze, Promote, Repoint, Undo]),
-            Self::OpenForWrites { .. } =>  ("open_for_writes",  Server, 1,  &[Promote]),
-            Self::MakeReady { .. } =>      ("make_ready",       Server, 4,  &[Promote]),
-            Self::TakeVip { .. } =>        ("take_vip",         Host,   1,  &[Promote]),
-            Self::Publish { .. } =>        ("publish",          Server, 12, &[Promote, Repoint, Undo]),
-            Self::Drain { .. } =>          ("drain",            Server, 12, &[Freeze]),
-            Self::Hold { .. } =>           ("hold",             Server, 17, &[Freeze]),
-Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
+            Self::Follow { .. } =>         ("follow",           Server, &[Freeze, Promote, Repoint, Undo]),
+            Self::OpenForWrites { .. } =>  ("open_for_writes",  Server, &[Promote]),
+            Self::MakeReady { .. } =>      ("make_ready",       Server, &[Promote]),
+            Self::TakeVip { .. } =>        ("take_vip",         Host,   &[Promote]),
+            Self::Publish { .. } =>        ("publish",          Server, &[Promote, Repoint, Undo]),
+            Self::Drain { .. } =>          ("drain",            Server, &[Freeze]),
+            Self::Hold { .. } =>           ("hold",             Server, &[Freeze]),
+            Self::ResumeReceiver =>        ("resume_receiver",  Server, &[Undo]),
             Self::Witness { task } => match task {
-                WitnessTask::Copy { .. } =>        ("copy_binlog",   Server, 18, &[]),
-                WitnessTask::Acknowledge { .. } => ("admit_witness", Server, 18, &[Promote, Undo]),
-                WitnessTask::Seal { .. } =>        ("seal",          Server, 18, &[Freeze]),
-                WitnessTask::Forget =>             ("forget_copy",   Server, 18, &[]),
+                WitnessTask::Copy { .. } =>        ("copy_binlog",   Server, &[]),
+                WitnessTask::Acknowledge { .. } => ("admit_witness", Server, &[Promote, Undo]),
+                WitnessTask::Seal { .. } =>        ("seal",          Server, &[Freeze]),
+                WitnessTask::Forget =>             ("forget_copy",   Server, &[]),
             },
-            Self::LockWitness { .. } =>    ("lock_witness",     Server, 18, &[]),
+            Self::LockWitness { .. } =>    ("lock_witness",     Server, &[]),
             Self::Rewind { task } => match task {
-                RewindTask::DelayStart { .. } =>     ("delay_start",     Host,   21, &[]),
-                RewindTask::NoteSuccession { .. } => ("note_succession", Server, 21, &[]),
-                RewindTask::Prepare { .. } =>        ("prepare_rewind",  Host,   21, &[]),
-                RewindTask::Cut { .. } =>            ("cut_binlog",      Host,   21, &[]),
-                RewindTask::RenewIdentity { .. } =>  ("renew_identity",  Host,   22, &[]),
+                RewindTask::DelayStart { .. } =>     ("delay_start",     Host,   &[]),
+                RewindTask::NoteSuccession { .. } => ("note_succession", Server, &[]),
+                RewindTask::Prepare { .. } =>        ("prepare_rewind",  Host,   &[]),
+                RewindTask::Cut { .. } =>            ("cut_binlog",      Host,   &[]),
+                RewindTask::RenewIdentity { .. } =>  ("renew_identity",  Host,   &[]),
             },
-            Self::Overtake =>              ("overtake",         Server, 20, &[]),
-            Self::Task { task: Task::CommitEmpty(_) } =>  ("commit_empty",  Server, 21, &[]),
-            Self::Task { task: Task::SkipUnlogged(_) } => ("skip_unlogged", Server, 21, &[]),
-            Self::Task { task: Task::DropMadeAccounts | Task::PreparePackages { .. } } => ("task",         Server, 21, &[]),
-            Self::Task { .. } =>           ("task",             Server, 20, &[]),
-            Self::Wake =>                  ("wake",             Server, 1,  &[Undo]),
-            Self::MakeRoom =>              ("make_room",        Server, 15, &[]),
-            Self::TakeDuties { .. } =>     ("take_duties",      Server, 9,  &[Repoint]),
-            Self::MakeReadOnly =>          ("make_read_only",   Server, 1,  &[Freeze]),
-            Self::Examine { suspicion, .. } if !suspicion.proved.is_empty() => ("examine", Server, 21, &[]),
-            Self::Examine { .. } =>        ("examine",          Server, 1,  &[]),
-            Self::ExamineCrash { .. } =>   ("examine_crash",    Server, 22, &[]),
-            Self::SaveExtra { .. } =>      ("save_extra",       Host,   1,  &[]),
-            Self::Rebuild { .. } =>        ("rebuild",          Server, 1,  &[]),
-            Self::StartServer =>           ("start_server",     Host,   1,  &[]),
-            Self::Unfence =>               ("unfence",          Host,   1,  &[Undo]),
-            Self::Arm { .. } =>            ("arm",              Server, 1,  &[]),
-            Self::LockOut { .. } =>        ("lock_out",         Server, 1,  &[]),
-            Self::LetIn { .. } =>          ("let_in",           Server, 1,  &[]),
-            Self::Harden { .. } =>         ("harden",           Server, 1,  &[Freeze]),
-            Self::Relink { renews_password: true, .. } => ("relink", Server, 16, &[]),
-            Self::Relink { .. } =>         ("relink",           Server, 1,  &[]),
-            Self::MakeAccount { .. } =>    ("make_account",     Server, 1,  &[]),
+            Self::Overtake =>              ("overtake",         Server, &[]),
+            Self::Task { task: Task::CommitEmpty(_) } =>  ("commit_empty",  Server, &[]),
+            Self::Task { task: Task::SkipUnlogged(_) } => ("skip_unlogged", Server, &[]),
+            Self::Task { .. } =>           ("task",             Server, &[]),
+            Self::Wake =>                  ("wake",             Server, &[Undo]),
+            Self::MakeRoom =>              ("make_room",        Server, &[]),
+            Self::TakeDuties { .. } =>     ("take_duties",      Server, &[Repoint]),
+            Self::MakeReadOnly =>          ("make_read_only",   Server, &[Freeze]),
+            Self::Examine { .. } =>        ("examine",          Server, &[]),
+            Self::ExamineCrash { .. } =>   ("examine_crash",    Server, &[]),
+            Self::SaveExtra { .. } =>      ("save_extra",       Host,   &[]),
+            Self::Rebuild { .. } =>        ("rebuild",          Server, &[]),
+            Self::StartServer =>           ("start_server",     Host,   &[]),
+            Self::Unfence =>               ("unfence",          Host,   &[Undo]),
+            Self::Arm { .. } =>            ("arm",              Server, &[]),
+            Self::LockOut { .. } =>        ("lock_out",         Server, &[]),
+            Self::LetIn { .. } =>          ("let_in",           Server, &[]),
+            Self::Harden { .. } =>         ("harden",           Server, &[Freeze]),
+            Self::Relink { .. } =>         ("relink",           Server, &[]),
+            Self::MakeAccount { .. } =>    ("make_account",     Server, &[]),
             Self::Durability { level } => {
                 let code = match level {
                     Durability::Relaxed => "relax_flushing",
                     Durability::Flushed => "flush_logs",
                     Durability::Full => "restore_flushing",
                 };
-                (code, Server, 13, &[Recover])
+                (code, Server, &[Recover])
             }
             Self::Hook { call } => {
                 let stages: &[StageName] = match call.event {
@@ -376,20 +372,15 @@ Self::ResumeReceiver =>        ("resume_receiver",  Server, 1,  &[Undo]),
                     HookEvent::Published | HookEvent::Finished => &[Repoint],
                     HookEvent::Undone => &[Undo],
                 };
-                (if call.mail.is_some() { "mail" } else { "hook" }, Server, 1, stages)
+                (if call.mail.is_some() { "mail" } else { "hook" }, Server, stages)
             }
         };
-        Row { code, site, format, stages }
+        Row { code, site, stages }
     }
 
     /// A stable code. MHA-style log lines and metric labels are also made from it.
     pub fn code(&self) -> &'static str {
         self.row().code
-    }
-
-    /// The stored format that has added this kind of step.
-    pub(crate) fn format(&self) -> u32 {
-        self.row().format
     }
 
     pub(super) fn may_begin_in(&self, stage: StageName) -> bool {

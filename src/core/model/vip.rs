@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use super::{ClusterDefinition, Vip};
+use super::Vip;
 
 impl Vip {
     /// Whether it is an IPv6 address.
@@ -31,13 +31,6 @@ impl Vip {
             out.push(format!("vip {address}: {interface:?} is not an interface name"));
         }
         out
-    }
-}
-
-impl ClusterDefinition {
-    /// Whether it has an IPv6 VIP. Managers of older formats reject such a definition.
-    pub fn has_ipv6_vip(&self) -> bool {
-        self.writer.iter().chain(&self.readers).any(Vip::is_ipv6)
     }
 }
 

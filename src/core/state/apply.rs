@@ -1,7 +1,7 @@
 //! Applies each command to the replicated state. All checks come before the change, so a rejected command changes
 //! nothing.
 
-use super::{ClusterState, Command, GroupState, Pause, Reply, Retired};
+use super::{ClusterState, Command, GroupState, Pause, Reply, Retired, formats};
 use crate::model::routine::{Item, Routine};
 use crate::model::{Actor, Attempt, ClusterDefinition, ClusterName, Epoch, Rejection, Term};
 
@@ -165,25 +165,14 @@ impl GroupState {
                 Err(Rejection::NotNow { why })
             }
             Command::Upgrade { format } => {
-                if (self.format + 1..=format).contains(&Self::VERIFIES_BY_TABLE) {
-                    let compared = self.clusters.values_mut().filter(|it| it.pass.is_some());
-                    compared.for_each(|it| it.convert_results());
-                }
+                self.convert_old_results(format);
                 if (self.format + 1..=format).contains(&Self::OUTLASTS_QUIET) {
                     self.clusters.values_mut().for_each(|it| it.begin_archive());
                 }
                 self.format = format;
                 Ok(Reply::Ok)
             }
-            Command::AdvanceTime { from_ms, .. } if from_ms != clock_ms => {
-                let why =
-                    format!("the request assumes group time {from_ms} ms, but it is {clock_ms} ms");
-                Err(Rejection::NotNow { why })
-            }
-            Command::AdvanceTime { from_ms: _, by_ms } => {
-                self.clock_ms = clock_ms.saturating_add(by_ms.min(3_600_000));
-                Ok(Reply::Ok)
-            }
+            Command::AdvanceTime { from_ms, by_ms } => self.advance_time(from_ms, by_ms),
         }
     }
 
@@ -198,8 +187,7 @@ impl GroupState {
             return Err(Rejection::BadDefinition { mistakes });
         }
         if let Some(cluster) = self.clusters.get_mut(&new.name) {
-            // Earlier formats have accepted such a definition, and their logs must give the same state.
-            if self.format >= 20 {
+            if formats::checks_witness_addresses(self.format) {
                 cluster.check_witness_addresses(&new)?;
             }
             let has_ended = cluster.interval_left_ms(self.clock_ms) == 0;

@@ -585,87 +585,46 @@ impl Command {
         }
     }
 
-    /// The format that it came with: it must not be proposed while the group uses an older one, and a
-    /// manager that does not know it stops. What comes with new values in older commands is asked here,
-    /// too.
+    /// The oldest format in which the leader may propose this command. A manager that does not know a command stops.
     pub fn since(&self) -> u32 {
-        let steps = self.planned().iter().map(|step| step.goal.format());
-        steps.fold(self.own_format(), u32::max)
-    }
-
-    /// The steps that the command adds to the record.
-    fn planned(&self) -> &[Planned] {
         match self {
-            Command::OpenAttempt { steps, .. }
-            | Command::Elect { steps, .. }
-            | Command::PassPointOfNoReturn { steps, .. }
-            | Command::EnterRepoint { steps, .. }
-            | Command::Undo { steps, .. } => steps,
-            Command::PlanRepair { planned, .. } => std::slice::from_ref(planned),
-            _ => &[],
-        }
-    }
-
-    fn own_format(&self) -> u32 {
-        let newest = |parts: &[(u32, bool)]| {
-            let used = parts.iter().filter(|(_, is_used)| *is_used);
-            used.map(|(format, _)| *format).fold(GroupState::OLDEST, u32::max)
-        };
-        match self {
-            Command::ApplyDefinition { definition, .. } => definition.format(),
-            Command::OpenAttempt { opening, .. } => newest(&[
-                (GroupState::LEAVES_READ_ONLY, opening.leaves_read_only),
-                (
-                    GroupState::AUDITS,
-                    matches!(
-                        opening.cause,
-                        Cause::CandidateReplaced { .. } | Cause::PrimaryStalled
-                    ),
-                ),
-                (GroupState::HAS_INTERVENTIONS, opening.accepts_loss),
-            ]),
-            Command::Elect { election, .. } => newest(&[
-                (GroupState::KEEPS_LINK, election.link.is_some()),
-                (GroupState::RECORDS_ROUTINES, election.may_lack_rows),
-                (GroupState::TOLERATES_ERRANT, !election.errant.is_empty()),
-            ]),
-            Command::DropRepair { .. } => 2,
-            Command::LearnDuties { duties, .. } if duties.omitted_events.is_some() => {
-                GroupState::COUNTS_OMITTED_EVENTS
+            // An upgrade itself says that all managers know its format. A guarded primary needs its lease until then.
+            Command::Upgrade { .. } | Command::Guard { .. } | Command::Lapse { .. } => {
+                GroupState::OLDEST
             }
-            Command::LearnDuties { duties, .. } if duties.has_own_semi_sync => {
-                GroupState::RECORDS_ROUTINES
+            Command::ApplyDefinition { definition, .. } => {
+                definition.format().max(GroupState::SUPPORTED)
             }
-            Command::LearnFiles { .. } | Command::LearnDuties { .. } => GroupState::AUDITS,
-            Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
-            Command::Access { .. } => GroupState::HAS_ACCESS,
-            Command::LearnTraits { .. } => GroupState::CHECKS_PREMISES,
-            Command::Abandon { calls, .. } if !calls.is_empty() => 20,
-            Command::Abandon { .. }
+            Command::Verify { change, .. } if change.names_more_omissions() => {
+                GroupState::OUTLASTS_QUIET
+            }
+            Command::DoubtRows { .. } | Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
+            Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,
+            Command::OpenAttempt { .. }
+            | Command::Elect { .. }
+            | Command::DropRepair { .. }
+            | Command::LearnDuties { .. }
+            | Command::LearnFiles { .. }
+            | Command::Access { .. }
+            | Command::LearnTraits { .. }
+            | Command::Abandon { .. }
             | Command::EndInterval { .. }
             | Command::AcceptIdentity { .. }
             | Command::AcceptErrant { .. }
             | Command::Tolerate { .. }
-            | Command::NoteFirstCommit { .. } => GroupState::HAS_INTERVENTIONS,
-            Command::Expire { .. }
+            | Command::NoteFirstCommit { .. }
+            | Command::Expire { .. }
             | Command::EndExpired { .. }
             | Command::Amend { .. }
-            | Command::AdoptGtids { .. } => GroupState::HAS_ROUTINES,
-            Command::Routine { .. } | Command::Cede { .. } => 20,
-            Command::Verify { change, .. } if change.names_more_omissions() => {
-                GroupState::OUTLASTS_QUIET
-            }
-            Command::Verify { change, .. } if change.is_by_table() => GroupState::VERIFIES_BY_TABLE,
-            Command::SetAside { .. } | Command::Readopt { .. } | Command::Verify { .. } => {
-                GroupState::HEALS_IN_PLACE
-            }
-            Command::DoubtRows { .. } => GroupState::OUTLASTS_QUIET,
-            Command::RenewIdentity { .. }
+            | Command::AdoptGtids { .. }
+            | Command::Routine { .. }
+            | Command::Cede { .. }
+            | Command::Verify { .. }
+            | Command::SetAside { .. }
+            | Command::Readopt { .. }
+            | Command::RenewIdentity { .. }
             | Command::NoteFlushing { .. }
-            | Command::NoteEntrant { .. } => GroupState::RENEWS_IDENTITIES,
-            Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,
-            // An upgrade itself says that all managers know its format.
-            Command::Upgrade { .. }
+            | Command::NoteEntrant { .. }
             | Command::RemoveCluster { .. }
             | Command::TakeOver { .. }
             | Command::Pause { .. }
@@ -678,13 +637,11 @@ impl Command {
             | Command::EnterRepoint { .. }
             | Command::Undo { .. }
             | Command::CloseAttempt { .. }
-            | Command::Guard { .. }
-            | Command::Lapse { .. }
             | Command::PlanRepair { .. }
             | Command::Quarantine { .. }
             | Command::Rejoin { .. }
             | Command::LeaveOut { .. }
-            | Command::AdvanceTime { .. } => GroupState::OLDEST,
+            | Command::AdvanceTime { .. } => GroupState::SUPPORTED,
         }
     }
 

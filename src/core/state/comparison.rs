@@ -21,32 +21,6 @@ impl Member {
         let doubts = self.missing_rows().map(|it| it.code().into()).collect();
         Part { uuid: self.uuid.clone(), doubts, ..Part::default() }
     }
-
-    /// Up to format 21: the findings of a complete pass replace the earlier differences of each object that it has compared.
-    fn take_result(&mut self, pass: &Pass, server: &ServerName, part: &Part) {
-        let own = || pass.findings.iter().filter(|it| it.server == *server);
-        let is_open = |object: &Object| {
-            own().any(|it| it.object == *object && matches!(&it.found, Found::Omitted(why) if why.is_gap() || *why == Omission::OtherRelease))
-        };
-        if pass.scope.is_whole() && part.verdict() == Verdict::Equal {
-            let kept = self.compared.differing.extract_if(.., |it| is_open(&it.0)).collect();
-            self.compared.forget_differences();
-            self.trust_rows(|it| {
-                part.doubts.contains(it.code())
-                    && !(it == MissingRows::Filtered && part.has_filtered)
-            });
-            self.compared.differing = kept;
-        } else if own().count() as u64 == part.differences + part.omissions {
-            self.compared.differing.retain(|(it, _)| !pass.scope.has(it) || is_open(it));
-            self.compared
-                .more
-                .take_if(|is_of_rows| pass.scope.is_whole() && !(*is_of_rows && part.has_gap));
-            self.compared.excused.retain(|it| !pass.scope.has(it) || is_open(it));
-            for finding in own().filter(|it| it.is_difference()) {
-                self.compared.add(&finding.object, finding.is_of_rows());
-            }
-        }
-    }
 }
 
 impl ClusterState {
@@ -154,22 +128,7 @@ impl ClusterState {
                 }
             }
             PassStep::Advance { cursor, tally, findings } => {
-                for finding in findings {
-                    let is_present = pass.compared().any(|it| *it == finding.server);
-                    let Some(member) = self.members.get_mut(&finding.server).filter(|_| is_present)
-                    else {
-                        continue;
-                    };
-                    if finding.is_difference() {
-                        member.compared.add(&finding.object, finding.is_of_rows());
-                    }
-                    pass.note(finding);
-                }
-                (pass.cursor, pass.tally, pass.wait) = (cursor, tally, None);
-                if pass.cursor.is_none() {
-                    pass.ended_ms = Some(wall_ms);
-                    self.conclude(pass, wall_ms);
-                }
+                self.advance_pass(pass, (cursor, tally), findings, wall_ms)
             }
             PassStep::Progress(progress) => {
                 let is_last = progress.is_last;
@@ -187,7 +146,7 @@ impl ClusterState {
         }
     }
 
-    fn conclude(&mut self, pass: &Pass, wall_ms: u64) {
+    pub(super) fn conclude(&mut self, pass: &Pass, wall_ms: u64) {
         let is_equal = |name: &ServerName| {
             pass.replicas
                 .get(name)

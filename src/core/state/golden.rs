@@ -79,7 +79,7 @@ fn commands() -> BTreeMap<&'static str, Command> {
     ];
     let played = groups().into_iter().flat_map(|(_, group)| group.log);
     let mut out = BTreeMap::new();
-    for command in played.chain(others).filter(|command| command.since() == 1) {
+    for command in played.chain(others) {
         out.entry(command.code()).or_insert(command);
     }
     out
@@ -175,7 +175,6 @@ fn commands_of_format_10_are_written_as_they_were_and_read_back() {
             at_us: None,
         },
     ];
-    assert!(commands.iter().all(|command| command.since() == 10));
     let read: Vec<Command> = compared(&path, &commands);
     assert_eq!(read, commands);
 }
@@ -223,7 +222,6 @@ fn commands_of_format_19_are_written_as_they_were_and_read_back() {
     let define =
         |it| Command::ApplyDefinition { definition: Box::new(it), actor: ann(), replaces: None };
     let commands = definitions.map(define).to_vec();
-    assert!(commands.iter().all(|command| command.since() == 19));
     assert_eq!(compared(&path, &commands), commands);
 }
 
@@ -257,7 +255,6 @@ fn commands_of_format_14_are_written_as_they_were_and_read_back() {
         Command::ApplyDefinition { definition, actor: ann(), replaces: None },
         Command::LearnTraits { cluster: "app1".into(), server: name(2), traits },
     ];
-    assert!(commands.iter().all(|command| command.since() == 14));
     assert_eq!(compared(&path, &commands), commands);
 }
 
@@ -345,7 +342,6 @@ fn commands_and_witnesses_of_format_18_are_written_as_they_were_and_read_back() 
             },
         },
     ];
-    assert!(commands.iter().all(|command| command.since() == 18));
     let holding = Holding { received: run(1, 9), purged: run(1, 2) };
     let outcome = StepOutcome::Done { evidence: StepEvidence::Sealed { holding } };
     let election = Box::new(Election { sealed: [w1.clone()].into(), ..election() });
@@ -392,7 +388,6 @@ fn commands_of_format_9_are_written_as_they_were_and_read_back() {
         open(Cause::PrimaryStalled),
         Command::ApplyDefinition { definition: Box::new(stalling), actor: ann(), replaces: None },
     ];
-    assert!(commands.iter().all(|command| command.since() == 9));
     assert_eq!(compared(&path, &commands), commands);
 }
 
@@ -436,7 +431,6 @@ fn commands_of_format_20_are_written_as_they_were_and_read_back() {
     let commands = changes
         .map(|change| Command::Routine { cluster: cluster.clone(), change, wall_ms: 7 })
         .to_vec();
-    assert!(commands.iter().all(|command| command.since() == 20));
     assert_eq!(compared(&path, &commands), commands);
 }
 
@@ -464,7 +458,6 @@ fn commands_for_changes_by_hand_are_written_as_they_were_and_read_back() {
         Command::Readopt { cluster: cluster(), epoch, primary: name(2), executed: run(1, 9) },
     ];
     commands.extend(changes.map(Some).map(aside).into_iter().chain(tasks.map(plan)));
-    assert!(commands.iter().all(|command| command.since() == 21));
     assert_eq!(compared(&path, &commands), commands);
 }
 
@@ -510,7 +503,6 @@ fn commands_of_a_comparison_are_written_as_they_were_and_read_back() {
     ];
     let command = |change| Command::Verify { cluster: "app1".into(), change, wall_ms: 7 };
     let commands: Vec<Command> = others.into_iter().chain(turns).map(command).collect();
-    assert!(commands.iter().all(|command| command.since() == 21));
     assert_eq!(compared(&path, &commands), commands);
 }
 

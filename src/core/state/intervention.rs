@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{
     ClusterState, GroupState, Member, Reply, Standing,
     apply::{Applied, wrong_stage},
+    formats,
 };
 use crate::model::{
     Epoch, FirstCommit, GtidSet, Mark, Micros, MissingRows, Outcome, Rejection, ServerName, Stage,
@@ -24,7 +25,7 @@ impl ClusterState {
         let in_service = self
             .members
             .iter()
-            .filter(|(_, it)| it.left_out.is_none() || format < GroupState::HEALS_IN_PLACE);
+            .filter(|(_, it)| it.left_out.is_none() || !formats::abandon_keeps_drains(format));
         let servers: BTreeSet<ServerName> = in_service.map(|(name, _)| name.clone()).collect();
         let attempt = self.open_attempt(epoch)?;
         let Stage::Promote { entry } = &attempt.stage else {
@@ -54,7 +55,7 @@ impl ClusterState {
         format: u32,
     ) -> Applied {
         let is_cleared =
-            |it: MissingRows| format >= GroupState::HEALS_IN_PLACE || !it.ends_with_drain();
+            |it: MissingRows| formats::accept_clears_all_marks(format) || !it.ends_with_drain();
         self.no_attempt("accepting a new identity")?;
         if let Some(member) = self.members.get_mut(server)
             && member.uuid.as_ref() == Some(&uuid)

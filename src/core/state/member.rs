@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::Applied};
+use super::{ClusterState, GroupState, Member, Planned, Reply, Standing, apply::Applied, formats};
 use crate::model::routine::{Item, Routine};
 use crate::model::{
     Actor, ClusterDefinition, Discard, Epoch, Findings, GtidSet, PrimaryTerm, Rejection, Rejoin,
@@ -190,7 +190,7 @@ impl ClusterState {
         match self.members.get_mut(server) {
             Some(member) => {
                 member.way_back.was_replica = match member.standing {
-                    Standing::Member => format >= GroupState::HEALS_IN_PLACE,
+                    Standing::Member => formats::quarantine_marks_replica(format),
                     Standing::Quarantined { .. } => member.way_back.was_replica,
                     Standing::Former { .. } => false,
                 };
@@ -230,7 +230,7 @@ impl ClusterState {
         match &member.standing {
             // The managers set a replica aside that only a copy can fill.
             Standing::Member
-                if format >= GroupState::HEALS_IN_PLACE
+                if formats::managers_rebuild_member(format)
                     && !is_primary
                     && rejoin.actor == Actor::Group
                     && rejoin.discard == Discard::Proved
@@ -240,7 +240,7 @@ impl ClusterState {
                 member.standing = Standing::Former { vips_dropped: false };
             }
             Standing::Member
-                if format >= GroupState::RENEWS_IDENTITIES
+                if formats::operator_rebuilds_member(format)
                     && !is_primary
                     && rejoin.discard == Discard::All
                     && rejoin.extra.is_empty() =>
@@ -269,7 +269,7 @@ impl ClusterState {
                 }
             }
         }
-        if format >= GroupState::HEALS_IN_PLACE && rejoin.actor != Actor::Group {
+        if formats::rejoin_ends_drain(format) && rejoin.actor != Actor::Group {
             (member.left_out, member.drain_ends_ms, member.aside) = (None, None, None);
         }
         member.rejoin = Some(rejoin);
@@ -296,8 +296,10 @@ impl ClusterState {
         by: Option<Actor>,
         format: u32,
     ) -> Applied {
-        let is_known = format >= GroupState::LEAVES_NOBODY_BEHIND;
-        if !(is_known && by.is_some() && self.fails_over_without(server)) {
+        if !(formats::drains_during_failover(format)
+            && by.is_some()
+            && self.fails_over_without(server))
+        {
             self.no_attempt("draining or undraining a server")?;
         }
         let refused = |why: String| Err(Rejection::NotNow { why });

@@ -12,6 +12,7 @@ mod command;
 mod comparison;
 mod crash;
 mod doubt;
+mod formats;
 #[cfg(test)]
 mod golden;
 mod history;
@@ -108,91 +109,12 @@ impl Default for GroupState {
 }
 
 impl GroupState {
-    /// The newest format that this code knows. 2 added [`Command::DropRepair`], 3 failovers that
-    /// leave the new primary read-only, and what [`crate::model::ClusterDefinition::is_plain`] looks at, 4
-    /// [`crate::model::StepKind::MakeReady`], 5 accounts of the managers that differ between servers,
-    /// and position mappings of logs that are remembered late, 6 [`crate::model::BinlogServer`], 7
-    /// [`Self::LEAVES_NOBODY_BEHIND`], 8 [`Self::KEEPS_LINK`], 9 [`Self::AUDITS`], 10
-    /// [`Self::TOLERATES_ERRANT`], 11 [`Self::HAS_ACCESS`], 12 [`Self::HAS_PUBLISHERS`], 13
-    /// [`Self::RELAXES_FLUSHING`], 14 [`Self::CHECKS_PREMISES`], 15 [`Self::HAS_INTERVENTIONS`], 16 [`Self::HAS_ROUTINES`], 17
-    /// [`crate::model::StepKind::Hold`] and the policy for clients, 18 binlog witnesses, 19 fence agents, address agents and
-    /// the Kubernetes publisher, 20 [`Command::Cede`], [`crate::model::OptionalCheck`] and further traits, 21
-    /// [`Self::HEALS_IN_PLACE`], 22 [`Self::RENEWS_IDENTITIES`], 23 [`Self::OUTLASTS_QUIET`].
+    /// The newest format that this code knows.
     pub const FORMAT: u32 = 23;
     /// From this format on, each cluster has its own measure of the last-failover interval, and an archive of attempts.
     pub const OUTLASTS_QUIET: u32 = 23;
-    /// From this format on, the record follows a server's change of its `server_uuid`, and its relaxed flushing.
-    pub const RENEWS_IDENTITIES: u32 = 22;
-    /// The first format that counts the events for which the record has no room.
-    pub const COUNTS_OMITTED_EVENTS: u32 = 22;
-    /// From this format on, `conclave verify` records a result for each table.
-    pub const VERIFIES_BY_TABLE: u32 = 22;
-    /// From this format on, an abandoned promotion keeps each drain, and [`Command::AcceptIdentity`] clears every
-    /// [`crate::model::MissingRows`].
-    pub const HEALS_IN_PLACE: u32 = 21;
-    /// The format that came with [`Command::Routine`].
-    pub const RECORDS_ROUTINES: u32 = 20;
-
-    /// The format that came with pauses and drains that expire, [`Amendment`], the switch to GTIDs, rotated passwords, and
-    /// rebuilds without the clone plugin.
-    pub const HAS_ROUTINES: u32 = 16;
-
-    /// The format that came with abandoned and superseded attempts, accepted losses, identities and errant transactions,
-    /// former primaries that serve in a failover, and [`crate::model::StepKind::MakeRoom`].
-    pub const HAS_INTERVENTIONS: u32 = 15;
-
-    /// The format that came with [`crate::model::Traits`], [`crate::model::Policy::assume`],
-    /// [`crate::model::Obstacle::Torn`], and guards in `quorum` mode.
-    pub const CHECKS_PREMISES: u32 = 14;
-
-    /// The format that came with failovers that leave the new primary read-only.
-    pub const LEAVES_READ_ONLY: u32 = 3;
-
-    /// The format that came with new primaries that are made ready before scripts may open them.
-    pub const MAKES_READY: u32 = 4;
-
-    /// The format that came with servers on which the managers use an account of their own.
-    pub const HAS_OWN_ACCOUNTS: u32 = 5;
-
-    /// The format that came with position mappings that are remembered once their attempt is over.
-    pub const JOINS_LATE: u32 = 5;
-
-    /// The format that came with hosts that keep copies of the binary log.
-    pub const HAS_BINLOG_SERVERS: u32 = 6;
-
-    /// The format that came with failovers that are refused for a replica that would be left behind, with draining
-    /// that one meanwhile, and with [`crate::model::ClusterDefinition::has_finer_rules`].
-    pub const LEAVES_NOBODY_BEHIND: u32 = 7;
-
-    /// The format that came with [`crate::model::Election::link`].
-    pub const KEEPS_LINK: u32 = 8;
-
-    /// The format that came with what managers learn from running servers, with the replacement of a stuck
-    /// candidate, and with the failover of a primary that cannot commit.
-    pub const AUDITS: u32 = 9;
-
-    /// The format that came with [`crate::model::Election::errant`], and with
-    /// [`crate::model::ClusterDefinition::has_mha_choices`].
-    pub const TOLERATES_ERRANT: u32 = 10;
-
-    /// The format that came with [`Access`].
-    pub const HAS_ACCESS: u32 = 11;
-
-    /// The format that came with publishers, IPv6 VIPs, chains, zones and healing.
-    pub const HAS_PUBLISHERS: u32 = 12;
-
-    /// The format that came with [`crate::model::Durability`], and with the optional `sync_relay_log`.
-    pub const RELAXES_FLUSHING: u32 = 13;
-
-    /// The format that came with [`crate::model::Policy::moved_channels`].
-    pub const MOVES_CHANNELS: u32 = 13;
-
-    /// The format that came with [`crate::model::Policy::adaptive_silence`].
-    pub const ADAPTS_SILENCE: u32 = 13;
-
-    /// From this format on, a leader that takes an attempt over runs a postponed fence before it ends the attempt,
-    /// whatever `fence_patience_ms` is.
-    pub const POSTPONES_FENCE: u32 = 15;
+    /// The oldest format in which the managers decide: that of release 0.2.3. In an older one the leader proposes only the upgrade.
+    pub const SUPPORTED: u32 = 22;
 
     /// The format that every group begins with.
     pub const OLDEST: u32 = 1;
@@ -211,6 +133,11 @@ impl GroupState {
             assert_eq!(before.broken_in(self), [], "entry {index} broke the state");
         }
         reply
+    }
+
+    /// Whether the group has reached [`Self::SUPPORTED`].
+    pub fn is_supported(&self) -> bool {
+        self.format >= Self::SUPPORTED
     }
 
     /// Every manager of the group knows this command.

@@ -3,6 +3,7 @@
 use super::{
     ClusterState, GroupState, Member, Reply, Standing,
     apply::{Applied, wrong_stage},
+    formats,
 };
 use crate::model::{
     Attempt, Durability, GtidSet, HookCall, HookEvent, Micros, Obstacle, PrimaryTerm, Rejection,
@@ -82,10 +83,10 @@ impl ClusterState {
             member.has_skipped_unlogged |=
                 matches!(goal, StepKind::Task { task: crate::model::Task::SkipUnlogged(_) });
             member.way_back.is_copying |=
-                matches!(goal, StepKind::Rebuild { .. }) && format >= GroupState::HEALS_IN_PLACE;
+                matches!(goal, StepKind::Rebuild { .. }) && formats::records_copy(format);
             member.is_half_rebuilt |= matches!(goal, StepKind::Rebuild { .. })
                 && self.definition.policy.rebuild_hook.is_some()
-                && format >= GroupState::RECORDS_ROUTINES;
+                && formats::marks_interrupted_hook(format);
         }
         // A script that is called before it is opened may open it by itself.
         let is_told = |call: &HookCall| call.event == HookEvent::Promoting;
@@ -260,8 +261,7 @@ impl ClusterState {
         {
             self.note_ending(&target, *relaxed, *ending);
         }
-        // The logs of earlier formats must give the same state as before.
-        if is_rebuilt && format >= super::GroupState::HEALS_IN_PLACE {
+        if is_rebuilt && formats::records_copy(format) {
             self.note_replacement(&target);
         }
         if let (StepKind::Follow { .. }, Some(StepEvidence::Server { executed, .. })) =
@@ -281,7 +281,7 @@ impl ClusterState {
             self.remember_mapping(&target, evidence);
         }
         if is_met
-            && format >= GroupState::RENEWS_IDENTITIES
+            && formats::records_witness_source(format)
             && step.epoch == self.epoch
             && matches!(goal, StepKind::Witness { task: WitnessTask::Acknowledge { .. } })
         {
@@ -306,7 +306,7 @@ impl ClusterState {
                 self.end_witness_task(&target, task, evidence);
             }
             if let Some(member) = self.members.get_mut(&target) {
-                if format >= GroupState::RENEWS_IDENTITIES {
+                if formats::records_renewal(format) {
                     member.follow_renewal(&goal);
                 }
                 if format >= GroupState::OUTLASTS_QUIET {

@@ -6,8 +6,7 @@ use super::{ClusterState, Member};
 use crate::model::{
     MissingRows, ServerName,
     comparison::{
-        Compared, Cursor, Finding, Found, Object, ObjectKind, Omission, Part, Pass, Progress, Run,
-        Verdict,
+        Compared, Finding, Found, Object, ObjectKind, Omission, Part, Pass, Progress, Run, Verdict,
     },
 };
 
@@ -231,27 +230,6 @@ impl ClusterState {
             if differences().any(is_excused) && !compared.tables().contains(object) {
                 compared.differing.retain(|it| it.0 != *object || differences().count() > 1);
                 compared.excused.insert(object.clone());
-            }
-        }
-    }
-
-    /// Converts the results of format 21. Its passes read no rows of a table with other columns, and counted that table as differing.
-    pub(super) fn convert_results(&mut self) {
-        let Some(pass) = self.pass.clone() else { return };
-        for (server, part) in &pass.replicas {
-            let Some(Member { compared, .. }) = self.members.get_mut(server) else { continue };
-            let is_complete =
-                pass.ended_ms.is_some() && pass.error.is_none() && part.absence.is_none();
-            for (object, is_of_rows) in compared.differing.iter_mut().filter(|_| is_complete) {
-                let has = |is_it: fn(&Found) -> bool| pass.own(server, object).any(is_it);
-                *is_of_rows &= !has(|it| matches!(it, Found::Columns(_)))
-                    || has(|it| matches!(it, Found::Rows(_)));
-            }
-            let is_usable = pass.scope.is_whole() && part.absence.is_none() && !part.has_gap;
-            if let Some(Cursor { object, .. }) =
-                pass.cursor.as_ref().filter(|it| is_usable && it.object > Object::FIRST)
-            {
-                compared.ages.set(&Object::FIRST, Some(object), pass.id);
             }
         }
     }

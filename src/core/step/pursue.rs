@@ -229,8 +229,7 @@ impl<P: Ports> Pursuit<'_, P> {
             "it had received only a part of {torn}, and has kept that part: a table such as MyISAM cannot \
              roll back"
         );
-        let obstacle = self.order.step_options.may_record_torn.then_some(Obstacle::Torn);
-        Break(StepOutcome::Failed { why, obstacle })
+        Break(StepOutcome::Failed { why, obstacle: Some(Obstacle::Torn) })
     }
 
     /// A server whose host refuses the copy goes on replicating.

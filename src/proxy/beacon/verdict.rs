@@ -60,10 +60,7 @@ pub(super) struct Knowledge {
 impl Knowledge {
     /// The server's entry in the cluster configuration.
     pub(super) fn entry(&self, server: &ServerName) -> Option<&Listed> {
-        let newest = self.answers.newest()?;
-        // An older manager names only the servers in service.
-        let in_service = newest.routing.primary.iter().chain(&newest.routing.readers);
-        newest.servers.iter().chain(in_service).find(|it| it.name == *server)
+        self.answers.newest()?.servers.iter().find(|it| it.name == *server)
     }
 
     /// Whether a load balancer may send the clients of `port` to the server.

@@ -81,7 +81,11 @@ impl Story {
             .or_insert_with(|| self.now()["epoch"].take());
         let command: Command = serde_json::from_value(json!({code: fields}))
             .unwrap_or_else(|error| panic!("{code} in {}: {error}", self.cluster));
-        assert!(command.since() <= self.state.format, "{code} is too new for {}", self.cluster);
+        assert!(
+            command.since() <= self.state.format.max(22),
+            "{code} is too new for {}",
+            self.cluster
+        );
         let index = FIRST + self.log.len() as u64;
         self.log.push(command.clone());
         self.state.apply(index, TERM, command)

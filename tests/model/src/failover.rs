@@ -255,7 +255,7 @@ fn definition() -> ClusterDefinition {
 
 /// The first server is primary and was adopted; one transaction is everywhere.
 fn start() -> State {
-    let mut group = GroupState::default();
+    let mut group = GroupState { format: GroupState::SUPPORTED, ..GroupState::default() };
     let definition = Box::new(definition());
     group.apply(1, 1, Command::ApplyDefinition { definition, replaces: None, actor: Actor::Group });
     group.apply(

@@ -1,16 +1,8 @@
 //! The pace and the deadline of the managers' probes, as an operator sees them.
 
-use conclave_core::state::GroupState;
-
 use super::{Pair, caller};
 use crate::{
-    api::{
-        advice,
-        document::StatusDocument,
-        handle::Pacing,
-        pb::{ClusterApplyRequest, StatusRequest},
-        scene::app1,
-    },
+    api::{document::StatusDocument, handle::Pacing, pb::StatusRequest},
     cli::print::{self, Paint},
 };
 
@@ -36,30 +28,5 @@ async fn status_names_stretched_probes_and_warns_only_of_late_ones() {
         for words in ["the group is overloaded", "late on manager 2"] {
             assert_eq!(text.contains(words), delay.is_some(), "{text}");
         }
-    }
-}
-
-#[tokio::test]
-async fn group_with_an_older_manager_stores_the_fixed_deadline_and_says_so() {
-    for (format, is_adaptive) in
-        [(GroupState::ADAPTS_SILENCE - 1, false), (GroupState::ADAPTS_SILENCE, true)]
-    {
-        let pair = Pair::start(false).await;
-        pair.world.story.lock().unwrap().group.format = format;
-        let stored = || pair.world.story.lock().unwrap().group.clusters[&app1()].clone();
-        let mut definition = stored().definition.clone();
-        definition.policy.adaptive_silence = true;
-        definition.policy.last_failover_minutes = 7;
-        let definition = serde_json::to_string(&definition).unwrap();
-        let ask = ClusterApplyRequest {
-            caller: caller(),
-            definition,
-            replaces: Some(stored().version),
-            ..Default::default()
-        };
-        let reply = pair.call_plain(1).await.cluster_apply(ask).await.unwrap().into_inner();
-        let policy = stored().definition.policy.clone();
-        assert_eq!((policy.last_failover_minutes, policy.adaptive_silence), (7, is_adaptive));
-        assert_eq!(reply.warnings.iter().any(|it| it == advice::FIXED_SILENCE), !is_adaptive);
     }
 }

@@ -10,7 +10,7 @@ use conclave_core::{
         ClusterName,
         routine::{Ending, Item, Kind, Routine},
     },
-    state::{Command, GroupState, RoutineChange},
+    state::{Command, RoutineChange},
 };
 
 use super::{ApiError, Asker, Service, document, route::PATIENCE};
@@ -112,11 +112,6 @@ impl<D: ManagerHandle> Service<D> {
             } else {
                 self.progress(name, running.id).await
             };
-        }
-        if !is_dry && !self.has_format(GroupState::RECORDS_ROUTINES).await {
-            return Err(ApiError::failed_precondition(
-                "nothing was done: a manager runs an older version; upgrade it first",
-            ));
         }
         let found = match self.findings(asker, name, &kind).await {
             Ok(found) => found,

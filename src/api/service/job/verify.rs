@@ -6,7 +6,7 @@ use conclave_core::{
         Actor, ClusterName,
         comparison::{Pass, PassChange, Scope},
     },
-    state::{Command, GroupState, Shared},
+    state::{Command, Shared},
 };
 
 use crate::{
@@ -36,7 +36,7 @@ impl<D: ManagerHandle> Service<D> {
             why: format!("cancelled by {}", asker.name),
         };
         let (id, changes) = match ask.kind() {
-            JobKind::Verify => self.begin_pass(asker, name, &ask.argument, &running).await?,
+            JobKind::Verify => self.begin_pass(asker, name, &ask.argument, &running)?,
             JobKind::VerifyCancel if running.is_empty() => {
                 return Err(ApiError::failed_precondition(format!(
                     "no pass of conclave verify is running on {name}"
@@ -94,7 +94,7 @@ impl<D: ManagerHandle> Service<D> {
 
     /// A repeated request follows the running pass, and may change its rate. A request for all schemas replaces the leader's own
     /// pass. Returns the pass's id.
-    async fn begin_pass(
+    fn begin_pass(
         &self,
         asker: &Asker,
         name: &ClusterName,
@@ -129,9 +129,6 @@ impl<D: ManagerHandle> Service<D> {
                 "another pass is running, and only one check of a schema or a table can run beside it; `conclave verify {name} --show` \
                  shows the pass, and `conclave verify {name} --cancel` ends it"
             )));
-        }
-        if !self.has_format(GroupState::VERIFIES_BY_TABLE).await {
-            return Err(refused("a manager runs an older version; upgrade it first".into()));
         }
         let view = self.handle.snapshot_of(name).view;
         let pass =

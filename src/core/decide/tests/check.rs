@@ -22,7 +22,7 @@ use crate::{
     model::{
         Assumption, Audit, Boot, Guarantee, ManagerId, Mode, Refusal, SemiSync, Supervision, Traits,
     },
-    state::{Command, GroupState, Reply, Standing},
+    state::{Command, Reply, Standing},
 };
 
 fn page(path: &str) -> String {
@@ -230,7 +230,6 @@ fn acker_whose_receiver_a_failover_is_stopping_is_no_unknown_client() {
 #[test]
 fn removed_filter_is_a_risk_until_an_operator_vouches_for_the_rows() {
     let mut group = Group::adopted();
-    group.state.format = GroupState::RECORDS_ROUTINES;
     let (cluster, server) = (group.cluster().definition.name.clone(), name(2));
     for filters in ["Replicate_Ignore_DB: app", ""] {
         let mut view = view(&group, healthy());
@@ -283,7 +282,6 @@ fn running_former_primary_that_boots_writable_is_a_risk() {
 #[test]
 fn candidate_may_lack_the_rows_that_a_removed_filter_has_kept_from_its_donor() {
     let mut group = Group::adopted();
-    group.state.format = GroupState::RECORDS_ROUTINES;
     group.cluster_mut().members.get_mut(&name(3)).unwrap().traits.had_filters = true;
     let view = view(&group, healthy());
     let case = Case::of(&view, &"app1".into()).unwrap();

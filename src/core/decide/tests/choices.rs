@@ -104,9 +104,6 @@ fn mode_quorum_refuses_the_settings_that_would_break_its_promise() {
     assert_eq!(quorum.mistakes().len(), 3);
     let loose = ClusterDefinition { mode: Mode::BestEffort, ..quorum };
     assert_eq!(loose.mistakes(), [""; 0]);
-    let apply =
-        Command::ApplyDefinition { definition: Box::new(loose), replaces: None, actor: ann() };
-    assert_eq!(apply.since(), GroupState::TOLERATES_ERRANT);
 }
 
 #[test]

@@ -57,7 +57,6 @@ fn elect(group: &mut Group, errant: &[u64]) -> Election {
     let moves = progress::next(Case { view: &view, cluster, seen }, group.attempt(), Term(TERM));
     let [Move::Propose { command }] = &moves[..] else { panic!("{moves:?}") };
     let Command::Elect { election, .. } = &**command else { panic!("{command}") };
-    assert_eq!(command.since() == GroupState::TOLERATES_ERRANT, !election.errant.is_empty());
     group.apply((**command).clone());
     (**election).clone()
 }
@@ -121,14 +120,10 @@ fn next_failover_does_not_tolerate_the_unreplicated_writes_of_a_former_primary()
 }
 
 #[test]
-fn policy_and_older_managers_refuse_to_promote_an_errant_replica() {
+fn policy_refuses_to_promote_an_errant_replica() {
     let mut strict = group(Mode::BestEffort, 3);
     strict.cluster_mut().definition.policy.errant = ErrantPolicy::Refuse;
-    let mut mixed = group(Mode::BestEffort, 3);
-    mixed.state.format = GroupState::AUDITS;
-    for group in [strict, mixed] {
-        assert_eq!(refusals(&dead(&group, &[2, 3])), ["gate.no_candidate"]);
-    }
+    assert_eq!(refusals(&dead(&strict, &[2, 3])), ["gate.no_candidate"]);
 }
 
 #[test]
@@ -251,7 +246,6 @@ fn empty_transactions_may_resolve_the_quarantine_of_a_former_primary_that_had_re
     let is_refused = |standing| {
         let (mut group, mut closed) = (Group::adopted(), Group::repointing().attempt().clone());
         closed.old_primary = name(3);
-        group.state.format = crate::state::GroupState::HEALS_IN_PLACE;
         group.cluster_mut().history.push_back(closed.into());
         group.cluster_mut().members.get_mut(&name(3)).unwrap().standing = standing;
         let (cluster, epoch) = ("app1".into(), group.cluster().epoch);

@@ -51,7 +51,6 @@ fn forecast_for_the_loss_of_a_host_names_no_candidate_on_that_host() {
 #[test]
 fn manager_that_starts_after_the_primarys_death_knows_its_harmful_settings_from_the_record() {
     let mut group = Group::adopted();
-    group.state.format = 20;
     let mut before = view(&group, healthy());
     let variables = [("init_connect".into(), "SET @key = 'secret', sql_log_bin = 0".into())].into();
     let setup =

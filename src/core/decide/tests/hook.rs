@@ -12,7 +12,7 @@ use crate::{
         ClusterDefinition, Election, Epoch, GtidSet, HookDefinition, HookEvent, MhaHook, MhaScript,
         Millis, Mode, ServerFacts, Stage, StepEvidence, StepKind, StepOutcome, Term,
     },
-    state::{Command, GroupState, Planned},
+    state::{Command, Planned},
 };
 
 fn hook(name: &str, on: &[HookEvent], required: bool) -> HookDefinition {
@@ -297,20 +297,19 @@ fn pass(group: &mut Group) {
 }
 
 /// A failover with scripts, just past the point of no return.
-fn promoting(format: u32) -> Group {
+fn promoting() -> Group {
     let mut group = scripts(Mode::Quorum, false);
     call(&mut group, HookEvent::Opened, &printed());
     freeze(&mut group);
     group.elect();
     group.meet("apply", &run(1, 9));
-    group.state.format = format;
     pass(&mut group);
     group
 }
 
 #[test]
 fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened_after_that() {
-    let mut group = promoting(GroupState::MAKES_READY);
+    let mut group = promoting();
     group.meet("detach", &run(1, 9));
     group.meet("follow", &run(1, 9));
     let moves_as = |group: &Group, is_its_leader: bool, now: Option<ServerFacts>| {
@@ -345,7 +344,7 @@ fn script_is_told_of_the_new_primary_once_its_commits_will_wait_and_it_is_opened
 #[test]
 fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync() {
     use crate::model::{Micros, Millis};
-    let mut group = promoting(GroupState::MAKES_READY);
+    let mut group = promoting();
     for code in ["detach", "follow", "make_ready", "open_for_writes", "take_vip"] {
         group.meet(code, &run(1, 9));
     }
@@ -374,19 +373,6 @@ fn script_is_not_called_on_an_old_probe_or_after_a_failure_to_enable_semi_sync()
     let steps = &mut group.cluster_mut().attempt.as_mut().unwrap().steps;
     steps.iter_mut().find(|step| step.id == ready).unwrap().runs[0].outcome = Some(failed());
     assert_eq!((after_old, is_called(&group, 10, 20, None)), ([false; 4], false));
-}
-
-/// The first managers do not know how to make it ready: it is called once it is open.
-#[test]
-fn group_with_an_older_manager_calls_scripts_once_the_new_primary_is_open() {
-    let mut group = promoting(GroupState::LEAVES_READ_ONLY);
-    for code in ["detach", "follow", "open_for_writes", "take_vip"] {
-        group.meet(code, &run(1, 9));
-    }
-    let view = bereft_view(&group);
-    let steps = stage::repoint(group.cluster(), super::parts(&view).1, &election());
-    let events = steps.iter().filter_map(|it| Some(it.goal.hook()?.event));
-    assert_eq!(events.collect::<Vec<_>>(), [HookEvent::Promoting, HookEvent::Finished]);
 }
 
 #[test]

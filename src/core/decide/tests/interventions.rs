@@ -99,10 +99,6 @@ fn operators_failover_supersedes_only_an_attempt_that_may_not_succeed_without_it
     let mut still = running();
     seen(&mut still).progress_at = NOW.minus(Millis(5_000));
     assert!(opening_for(still, request()).is_some());
-
-    let mut older = running();
-    Arc::make_mut(&mut older.group).format = GroupState::HAS_INTERVENTIONS - 1;
-    assert!(opening_for(older, asserted()).is_none());
 }
 
 #[test]

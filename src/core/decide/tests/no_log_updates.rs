@@ -215,12 +215,10 @@ fn replica_that_is_drained_fills_no_gap() {
 }
 
 #[test]
-fn link_is_put_on_record_once_all_managers_would_keep_it() {
+fn link_is_put_on_record() {
     let mut group = frozen(LEVEL);
     read(&mut group, None);
     assert!(elected(&group, LEVEL).0.link.is_some());
-    group.state.format = GroupState::KEEPS_LINK - 1;
-    assert_eq!(elected(&group, LEVEL).0.link, None);
 }
 
 #[test]

@@ -19,7 +19,6 @@ fn missing_route_of_the_applications_is_noted_until_an_operator_vouches_for_one(
     assert_eq!(codes(&view(&group, healthy())), ["note.no_client_route"]);
     group.cluster_mut().definition.policy.assume.insert(Assumption::ClientRoute);
     assert_eq!(codes(&view(&group, healthy())), [""; 0]);
-    assert_eq!(group.cluster().definition.format(), 20);
 }
 
 #[test]

@@ -349,7 +349,6 @@ fn without_it_the_others_are_brought_level_from_relay_logs_before_the_new_primar
         let mut group = frozen();
         let step = group.steps("read_log")[0];
         (0..3).for_each(|_| end(&mut group, step, failed()));
-        group.state.format = GroupState::MAKES_READY;
         let elect = proposed(&next(&group));
         let Command::Elect { steps, .. } = &elect else { panic!("no election: {elect}") };
         let wanted = StepKind::CatchUp { donor: name(2), target: log(1, 500) };

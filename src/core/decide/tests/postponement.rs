@@ -70,7 +70,7 @@ fn fence_waits_for_the_point_of_no_return_unless_a_majority_was_refused_a_connec
 
 #[test]
 fn fence_does_not_wait_in_a_cluster_that_needs_the_usual_order_or_gains_nothing() {
-    let changes: [fn(&mut Group); 5] = [
+    let changes: [fn(&mut Group); 4] = [
         |group| group.cluster_mut().attempt.as_mut().unwrap().mode = Mode::Fenced,
         |group| group.cluster_mut().definition.writer = None,
         |group| group.cluster_mut().definition.servers[1].ssh = None,
@@ -78,7 +78,6 @@ fn fence_does_not_wait_in_a_cluster_that_needs_the_usual_order_or_gains_nothing(
             let servers = &mut group.cluster_mut().definition.servers;
             servers[1].ssh = servers[0].ssh.clone();
         },
-        |group| group.state.format = GroupState::POSTPONES_FENCE - 1,
     ];
     for (number, change) in changes.into_iter().enumerate() {
         let mut group = refusing(freezing(), 2);

@@ -122,7 +122,6 @@ fn only_discard_all_overwrites_a_server_without_room_or_without_ssh() {
 #[test]
 fn new_leader_starts_a_server_that_is_down_in_the_middle_of_its_rebuild() {
     let mut group = quarantined(0);
-    group.state.format = GroupState::HEALS_IN_PLACE;
     assert_eq!(agree(&mut group, Discard::Proved), Reply::Ok);
     let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
     let (planned, epoch) = (Planned { target: name(3), goal }, group.cluster().epoch);
@@ -365,7 +364,6 @@ fn writable_primary_is_a_donor_although_a_newer_probe_of_a_replica_is_ahead_of_i
 #[test]
 fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() {
     let mut group = quarantined(0);
-    group.state.format = GroupState::RECORDS_ROUTINES;
     group.cluster_mut().definition.policy.rebuild_hook = Some("restore".into());
     assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
     let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };

@@ -6,9 +6,9 @@ use crate::{
     fixture::*,
     model::{
         Answer, Cause, Epoch, Hearing, LastAckerPolicy, Micros, Millis, Receiver, RestartPolicy,
-        StepId, StepKind,
+        StepId,
     },
-    state::{Command, Planned, Reply},
+    state::{Command, GroupState, Reply},
 };
 
 fn moves(view: &View) -> Vec<String> {
@@ -36,18 +36,18 @@ fn healthy_cluster_is_asked_about_now_and_then_and_otherwise_left_alone() {
 }
 
 #[test]
-fn what_came_with_a_newer_format_is_proposed_once_all_managers_read_it() {
-    let mut group = Group::adopted();
-    let planned = Planned { target: name(3), goal: StepKind::TakeVip { vip: vip() } };
-    let cluster = "app1".into();
-    group.apply(Command::PlanRepair { cluster, epoch: Epoch(0), planned });
-    assert_eq!(moves(&view(&group, healthy())), [""; 0], "a chore that nobody needs stays");
-    let mut newer = view(&group, healthy());
-    newer.format = 2;
-    assert_eq!(moves(&newer), ["propose upgrade"]);
-    assert_eq!(group.apply(Command::Upgrade { format: 2 }), Reply::Ok);
-    assert!(matches!(group.apply(Command::Upgrade { format: 1 }), Reply::Rejected { .. }));
-    assert_eq!(moves(&view(&group, healthy())), ["propose drop_chore"]);
+fn leader_of_a_group_in_an_older_format_proposes_only_the_upgrade() {
+    for format in [1, 8, 13, 19, 20, 21] {
+        let mut group = Group::adopted();
+        group.state.format = format;
+        assert_eq!(moves(&super::bereft_view(&group)), [""; 0], "format {format}");
+        let mut upgraded = super::bereft_view(&group);
+        upgraded.format = GroupState::FORMAT;
+        assert_eq!(moves(&upgraded), ["propose upgrade"]);
+        assert_eq!(group.apply(Command::Upgrade { format: GroupState::FORMAT }), Reply::Ok);
+        assert!(matches!(group.apply(Command::Upgrade { format }), Reply::Rejected { .. }));
+        assert_eq!(moves(&super::bereft_view(&group)), ["propose open_attempt"]);
+    }
 }
 
 #[test]

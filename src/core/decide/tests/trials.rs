@@ -125,7 +125,7 @@ fn trial_that_has_not_run_or_was_skipped_lowers_the_level_until_an_operator_acce
     group.cluster_mut().definition.policy.assume.insert(Assumption::ProvedRoutes);
     let mut view = audited(&group);
     skip(&mut view);
-    assert_eq!((level(&view), group.cluster().definition.format()), (Level::Full, 22));
+    assert_eq!(level(&view), Level::Full);
 }
 
 #[test]

@@ -333,18 +333,6 @@ impl PassChange {
         matches!(&**step, PassStep::Progress(it)
             if it.tally.listing != 0 || it.findings.iter().any(|it| it.found.needs_format_23()))
     }
-
-    /// Whether managers of format 21 lack it.
-    pub(crate) fn is_by_table(&self) -> bool {
-        match self {
-            Self::Begin(pass) => pass.is_by_table,
-            Self::BeginCheck(_) => true,
-            Self::Turn { step, .. } => {
-                matches!(**step, PassStep::Progress(_) | PassStep::Return(_))
-            }
-            Self::Rate { .. } | Self::Stop { .. } => false,
-        }
-    }
 }
 
 impl Object {

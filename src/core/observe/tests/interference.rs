@@ -123,7 +123,6 @@ fn reloaded() -> ServerFacts {
 
 /// The leader sets db2 aside for a reload and returns it, and an operator ends the doubt. The observer sees none of these states.
 fn record_reload(manager: &mut Manager) {
-    manager.group.state.format = GroupState::HEALS_IN_PLACE;
     let (cluster, epoch) = (manager.cluster(), manager.group.cluster().epoch);
     let set_aside =
         |seen| Command::SetAside { cluster: cluster.clone(), epoch, server: name(2), seen };

@@ -6,7 +6,7 @@
 use conclave_core::{
     model::{Actor, Discard, Findings, GtidSet, rewind::Tail},
     ports::{RemoteCommand, RewindCommand, SqlAction},
-    state::{GroupState, Standing},
+    state::Standing,
 };
 
 use super::{Event, Invariant, of};
@@ -77,15 +77,7 @@ impl Invariant for Discarded {
         if here.next_uuid.is_some() || own.is_empty() {
             return Ok(());
         }
-        if group.format >= GroupState::RENEWS_IDENTITIES {
-            return Err(format!("{name} keeps its identity, and will use {own} again"));
-        }
-        let others = world.servers.iter().filter(|other| other.ix != *server && other.is_running);
-        let mut holders = others.filter(|other| !other.received().common(&own).is_empty());
-        match holders.next() {
-            None => Ok(()),
-            Some(other) => Err(format!("{} has some of what is discarded", world.names[other.ix])),
-        }
+        Err(format!("{name} keeps its identity, and will use {own} again"))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use conclave_core::{
     model::{
-        Actor, Discard, Epoch, Findings, GtidSet, Millis, Mode, Policy, PromotedPolicy, Rejoin,
+        Actor, Discard, Epoch, Findings, GtidSet, Millis, Policy, PromotedPolicy, Rejoin,
         RestartPolicy,
     },
     ports::ProposeError,
@@ -174,60 +174,6 @@ fn what_could_not_be_saved_is_not_discarded() {
     let reply = run.operate(Command::Rejoin { cluster, epoch, server, rejoin });
     assert!(matches!(reply, Err(ProposeError::Rejected(_))), "{reply:?}");
     run.settle(10_000);
-}
-
-#[test]
-fn server_is_not_rebuilt_while_another_has_what_it_will_number_again() {
-    // In that format a copy keeps the server's identity.
-    let format = conclave_core::state::GroupState::RENEWS_IDENTITIES - 1;
-    let mut run = Run::new(&Setup { format, ..Setup::new(Mode::BestEffort, 3, 1).traced() });
-    run.pass(3_000);
-    run.world(|world| world.network.part(Node::Host(0), Node::Host(1)));
-    run.pass(500);
-    run.world(|world| {
-        // Its log cannot be read for now, or db2 would be given what is in it.
-        world.hosts[0].has_disk = false;
-        world.kill_server(0);
-        world.kill_server(2);
-        world.network.heal();
-    });
-    closed(&mut run, 10_000, 1);
-    assert_eq!(run.primary(), "db2");
-    run.world(|world| {
-        world.unmask(0);
-        world.start_server(2);
-    });
-    let apart = |world: &conclave_sim::world::World, ix: usize| {
-        let state = world.state()?;
-        match state.members[&world.names[ix]].standing.clone() {
-            Standing::Quarantined { errant, findings: Some(_), saved: Some(_) } => Some(errant),
-            Standing::Quarantined { .. } | Standing::Former { .. } | Standing::Member => None,
-        }
-    };
-    run.until(30_000, "both to be examined and saved", |world| {
-        apart(world, 0).is_some() && apart(world, 2).is_some()
-    });
-    let rejoin = |run: &mut Run, ix: usize| {
-        let (server, extra) =
-            run.world(|world| (world.names[ix].clone(), apart(world, ix).unwrap_or_default()));
-        let rejoin =
-            Rejoin { actor: Actor::Group, discard: Discard::All, extra, is_started: false };
-        let (cluster, epoch) = ("app1".into(), Epoch(1));
-        let reply = run.operate(Command::Rejoin { cluster, epoch, server, rejoin });
-        assert_eq!(reply, Ok(Reply::Ok));
-    };
-    rejoin(&mut run, 0);
-    run.pass(5_000);
-    assert!(run.world(|world| apart(world, 0)).is_some(), "db3 has it, too");
-    rejoin(&mut run, 2);
-    for ix in [2, 0] {
-        run.until(30_000, "the copy", |world| !world.servers[ix].is_running);
-        run.world(|world| world.start_server(ix));
-    }
-    run.settle(30_000);
-    for name in ["db1", "db3"] {
-        assert_eq!(run.state().members[&name.into()].standing, Standing::Member);
-    }
 }
 
 #[test]

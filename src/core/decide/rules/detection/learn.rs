@@ -13,7 +13,7 @@ use crate::{
 /// One command for something that has changed, outside attempts.
 pub fn next(case: Case<'_>) -> Option<Move> {
     let Case { seen, .. } = case;
-    if case.view.group.format < GroupState::AUDITS || super::verdict::is_in_doubt(case) {
+    if super::verdict::is_in_doubt(case) {
         return None;
     }
     let command = files(case.cluster, seen).or_else(|| traits(case)).or_else(|| duties(case))?;
@@ -35,18 +35,18 @@ fn files(cluster: &ClusterState, seen: &ClusterView) -> Option<Command> {
 /// Only a manager that audits the server records its traits.
 fn traits(case: Case<'_>) -> Option<Command> {
     let Case { view, cluster, seen } = case;
-    let members =
-        cluster.members.iter().filter(|_| view.group.format >= GroupState::CHECKS_PREMISES);
-    members.filter(|(server, _)| seen.audits.contains_key(*server)).find_map(|(server, member)| {
-        let is_itself = member.uuid.as_ref() == Some(&seen.answer_if_up(server)?.uuid);
-        let traits = crate::decide::rules::server::traits::to_record(case, server)
-            .storable(view.group.format);
-        (is_itself && traits != member.traits).then(|| Command::LearnTraits {
-            cluster: cluster.definition.name.clone(),
-            server: server.clone(),
-            traits: Box::new(traits),
-        })
-    })
+    cluster.members.iter().filter(|(server, _)| seen.audits.contains_key(*server)).find_map(
+        |(server, member)| {
+            let is_itself = member.uuid.as_ref() == Some(&seen.answer_if_up(server)?.uuid);
+            let traits = crate::decide::rules::server::traits::to_record(case, server)
+                .storable(view.group.format);
+            (is_itself && traits != member.traits).then(|| Command::LearnTraits {
+                cluster: cluster.definition.name.clone(),
+                server: server.clone(),
+                traits: Box::new(traits),
+            })
+        },
+    )
 }
 
 /// Whether the primary's last audit or probe is older than a step or a change of leader. It may then show the events
@@ -72,8 +72,7 @@ fn duties(case: Case<'_>) -> Option<Command> {
     let policy = &cluster.definition.policy;
     let moved = all.clone().filter_map(|channel| channel.moved(policy)).cloned().collect();
     let channels = all.filter(|it| it.moved(policy).is_none()).map(Channel::label).collect();
-    let has_own_semi_sync = case.view.group.format >= GroupState::RECORDS_ROUTINES
-        && !cluster.definition.mode.counts_acks()
+    let has_own_semi_sync = !cluster.definition.mode.counts_acks()
         && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.has_own_timeout());
     let mut duties = Duties {
         channels,
@@ -85,7 +84,7 @@ fn duties(case: Case<'_>) -> Option<Command> {
     duties.runs_scheduler &= !duties.events.is_empty()
         || facts.family() == Family::MariaDb
             && case.view.group.format >= GroupState::OUTLASTS_QUIET;
-    crate::decide::rules::server::size::fit(&mut duties, &known, case.view.group.format);
+    crate::decide::rules::server::size::fit(&mut duties, &known);
     let (cluster, epoch) = (cluster.definition.name.clone(), cluster.epoch);
     (duties != known).then_some(Command::LearnDuties { cluster, epoch, duties })
 }

@@ -11,7 +11,7 @@ use crate::{
         ClusterName, GtidSet, Interference, MissingRows, Problem, Receiver, Refusal, ReplicaFacts,
         ServerFacts, ServerName,
     },
-    state::{Command, GroupState, Standing},
+    state::{Command, Standing},
 };
 
 /// A server that has taken the place of the primary on record.
@@ -191,12 +191,10 @@ impl Successor<'_> {
     }
 
     pub(crate) fn problem(&self, case: Case<'_>) -> Option<Problem> {
-        let is_upgrading = case.view.group.format < GroupState::HEALS_IN_PLACE;
-        let upgrade = is_upgrading.then(|| "a manager runs a version before 0.2.2".into());
         Some(Problem::MovedByHand {
             server: self.server.clone(),
             recorded: case.cluster.primary()?.clone(),
-            obstacle: upgrade.or_else(|| self.obstacle(case)),
+            obstacle: self.obstacle(case),
         })
     }
 }

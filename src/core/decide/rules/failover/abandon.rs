@@ -4,7 +4,7 @@ use super::{fence, gate, replace, stage, stuck};
 use crate::{
     decide::{case::Case, rules::server::witness, view::View},
     model::{Attempt, ClusterName, Election, Refusal, ServerName, Stage},
-    state::{Command, GroupState},
+    state::Command,
 };
 
 /// The next command that ends the cluster's open attempt; `None`: no attempt is open. Before the point of no return that
@@ -20,7 +20,6 @@ pub fn command(view: &View, name: &ClusterName, why: String) -> Option<Command> 
         }
         Stage::Promote { entry } => {
             let calls = stage::calls_to_come(state, attempt, &entry.election.candidate);
-            let calls = if view.group.format >= 20 { calls } else { Vec::new() };
             Command::Abandon { cluster, epoch, why, at_us, calls }
         }
         Stage::Repoint { .. } | Stage::Undo { .. } => Command::CloseAttempt {
@@ -56,8 +55,7 @@ pub(crate) fn for_former_primary(case: Case<'_>) -> Option<Command> {
     let is_followed = cluster.definition.policy.automatic
         && cluster.pause.is_none()
         && !attempt.opening.leaves_read_only;
-    let is_dead_end = view.group.format >= GroupState::HAS_INTERVENTIONS
-        && is_followed
+    let is_dead_end = is_followed
         && gate::own_doubts(view).is_empty()
         && gate::dead(case, None).is_empty()
         && !gate::superseding(case).is_empty();
@@ -87,9 +85,6 @@ fn may_be_left_to_repairs(case: Case<'_>, attempt: &Attempt) -> bool {
         case.facts(&it.candidate).is_some() && !it.target.is_of_places() && !it.levels_all
     };
     attempt.election().is_some_and(is_plain)
-        && (view.group.format >= 20
-            || view.group.format >= GroupState::HAS_INTERVENTIONS
-                && cluster.definition.hooks.is_empty())
         && cluster.definition.policy.repair
         && cluster.pause.is_none()
         && !attempt.opening.leaves_read_only

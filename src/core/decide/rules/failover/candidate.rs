@@ -27,7 +27,7 @@ use crate::{
         Attempt, GtidSet, LinkOptions, MissingRows, Opening, PromotionRule, Ranked,
         ServerDefinition, ServerFacts, ServerName,
     },
-    state::{ClusterState, GroupState, Member, Standing},
+    state::{ClusterState, Member, Standing},
 };
 
 /// The field of candidates.
@@ -170,8 +170,7 @@ pub(crate) fn rank_for(
         ranking.iter().map(|it| &it.server).filter(|it| filter::is_partial(cluster, seen, it));
     let partial = partial.cloned().collect();
     let link = best.as_ref().and_then(|best| seen.last_answer(best)?.replica.as_ref());
-    let is_known = case.view.group.format >= GroupState::KEEPS_LINK;
-    let link = link.filter(|_| is_known).map(|link| link.options.clone());
+    let link = link.map(|link| link.options.clone());
     // Transactions from an outside channel keep a server from being promoted, but not from acknowledging.
     let is_fed = |name: &ServerName, set: &GtidSet| {
         seen.last_answer(name).is_some_and(|facts| set.is_subset(&facts.received_from_outside()))

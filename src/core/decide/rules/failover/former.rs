@@ -10,7 +10,7 @@ use crate::{
         rules::server::{errant, filter, fitness, member},
     },
     model::{ErrantPolicy, GtidSet, ServerFacts, ServerName},
-    state::{GroupState, Standing},
+    state::Standing,
 };
 
 /// Whether the server may acknowledge the next primary's commits, provided that it has no errant transaction. It is
@@ -49,7 +49,7 @@ pub(crate) fn is_last_resort(
 }
 
 fn is_demoted(case: Case<'_>, server: &ServerName) -> bool {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let is_fit = |facts: &ServerFacts| {
         facts.super_read_only
             && !facts.offline
@@ -59,8 +59,7 @@ fn is_demoted(case: Case<'_>, server: &ServerName) -> bool {
             && !member::has_lost_its_own(case, facts)
             && !fitness::of(case, server).is_half_copied()
     };
-    view.group.format >= GroupState::HAS_INTERVENTIONS
-        && cluster.attempt.as_ref().is_none_or(|it| it.opening.cause.switchover().is_none())
+    cluster.attempt.as_ref().is_none_or(|it| it.opening.cause.switchover().is_none())
         && cluster.primary().and_then(|it| case.facts(it)).is_none_or(|it| !it.is_writable())
         && case.facts(server).is_some_and(is_fit)
 }

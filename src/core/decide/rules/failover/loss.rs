@@ -123,13 +123,13 @@ pub(crate) fn of_switchover(case: Case<'_>, election: &Election) -> String {
 /// See [`Election::may_lack_rows`].
 pub(crate) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
     use crate::model::MissingRows::{Filtered, InexactApplier, OtherRows, Unlogged};
-    let Case { view, cluster, seen } = case;
+    let Case { cluster, seen, .. } = case;
     let mut appliers = election.donor.iter().chain([&election.candidate]);
     let primaries = cluster.primary_terms.iter().map(|it| &it.primary);
     // A crash or a skip on another server costs the candidate no row, unless that server passes the skip on.
     let is_shared = |it| matches!(it, Filtered | InexactApplier | Unlogged | OtherRows);
     let mut others = primaries.chain(&election.donor);
-    let may_lack = filter::own(seen, &election.candidate).is_some()
+    filter::own(seen, &election.candidate).is_some()
         || fitness::of(case, &election.candidate).doubt().next().is_some()
         || election
             .donor
@@ -141,8 +141,7 @@ pub(crate) fn may_lack_rows(case: Case<'_>, election: &Election) -> bool {
         || cluster
             .primary_terms
             .iter()
-            .any(|it| variables::UNLOGGED_ROWS.on(case, &it.primary).is_some());
-    may_lack && view.group.format >= GroupState::RECORDS_ROUTINES
+            .any(|it| variables::UNLOGGED_ROWS.on(case, &it.primary).is_some())
 }
 
 /// The unmet premises that a report names. Errant transactions and a crash matter only on the candidate, which the election names.

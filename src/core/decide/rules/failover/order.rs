@@ -20,7 +20,7 @@ use crate::{
         LockKind, Micros, Mono, ServerFacts, ServerName, Stage, StepEvidence, StepKind, StepRecord,
         Term, Token,
     },
-    state::{ClusterState, GroupState, Member, Standing},
+    state::{ClusterState, Member, Standing},
 };
 
 /// Failed runs in a row after which a step before the point of no return counts as impossible.
@@ -203,7 +203,6 @@ fn step_options(case: Case<'_>, step: &StepRecord) -> StepOptions {
         holder: witness::order::holder(case, step),
         applier_ids: moved_acker.map(|it| it.conditions.applier_ids.clone()).unwrap_or_default(),
         has_nontransactional_tables: tables(&step.target).is_some_and(|it| !it.is_empty()),
-        may_record_torn: case.view.group.format >= GroupState::CHECKS_PREMISES,
         is_donor_errant: step.goal.donor().is_some_and(|donor| would_replay_rows(case, donor)),
         needs_copy: cluster
             .members

@@ -13,7 +13,7 @@ use crate::{
         Attempt, Cause, ClusterDefinition, Evidence, HookEvent, Micros, Outcome, ServerName,
         StepKind, StepRecord, Tally,
     },
-    state::{ClusterState, GroupState},
+    state::ClusterState,
 };
 
 /// The longest postponement, from the first failed ping. A restart of mysqld usually takes longer.
@@ -72,8 +72,7 @@ pub fn is_in_effect(case: Case<'_>, attempt: &Attempt) -> bool {
         StepKind::TakeVip { .. } => step.outcome().is_some(),
         _ => step.has_failed(),
     };
-    view.group.format >= GroupState::POSTPONES_FENCE
-        && view.now.since(opened).plus(attempt.opening.detected_us) < LONGEST
+    view.now.since(opened).plus(attempt.opening.detected_us) < LONGEST
         && is_fence_to_come(cluster, seen, attempt)
         && !answers
         && !attempt.steps.iter().any(ends_it)

@@ -14,7 +14,7 @@ use crate::{
         Actor, Attempt, Cause, HookEvent, Micros, Nonce, Obstacle, Opening, Publication, Receiver,
         Refusal, Tally,
     },
-    state::{ClusterState, Command, GroupState},
+    state::{ClusterState, Command},
 };
 
 /// The command that replaces the candidate, for the group or for an operator's `request`; or the reasons against it.
@@ -24,7 +24,7 @@ pub fn decide(
     request: Option<&OperatorRequest>,
 ) -> Option<Result<Command, Vec<Refusal>>> {
     let Case { view, cluster, seen } = case;
-    let attempt = cluster.attempt.as_ref().filter(|_| view.group.format >= GroupState::AUDITS)?;
+    let attempt = cluster.attempt.as_ref()?;
     let candidate = attempt.replaceable_candidate()?;
     // One that does not answer is a matter for the ballots.
     let facts = case.facts(candidate)?;

@@ -8,7 +8,6 @@ use crate::{
         view::{OperatorRequest, View},
     },
     model::{Answer, Cause, ClusterName, Evidence, Micros, Mono, Refusal, Stage},
-    state::GroupState,
 };
 
 /// The reasons not to start an attempt on the current votes, either automatically or on an operator's request.
@@ -69,9 +68,7 @@ pub(crate) fn superseding(
     request: &OperatorRequest,
 ) -> Option<(Cause, OperatorRequest)> {
     let Case { view, cluster, seen } = case;
-    let is_known =
-        view.group.format >= GroupState::HAS_INTERVENTIONS && request.switchover.is_none();
-    let open = cluster.attempt.as_ref().filter(|_| is_known)?;
+    let open = cluster.attempt.as_ref().filter(|_| request.switchover.is_none())?;
     // The operator may speak of the first primary, and not of a candidate that has become one.
     let request = OperatorRequest {
         asserted_dead: request.asserted_dead && cluster.primary_terms.len() == 1,

@@ -448,15 +448,6 @@ pub fn promote(cluster: &ClusterState, view: &ClusterView, election: &Election) 
     out
 }
 
-/// The same for managers that do not know [`StepKind::MakeReady`]: scripts are called once it is open.
-pub fn without_making_ready(mut promote: Vec<Planned>) -> Vec<Planned> {
-    let is_made_ready = |it: &Planned| matches!(it.goal, StepKind::MakeReady { .. });
-    if promote.iter().any(is_made_ready) {
-        promote.retain(|it| !is_made_ready(it) && it.goal.hook().is_none());
-    }
-    promote
-}
-
 /// The scripts that are called when a server becomes primary.
 fn promoting(cluster: &ClusterState, candidate: &ServerName) -> Vec<Planned> {
     let Some(attempt) = &cluster.attempt else { return Vec::new() };

@@ -424,8 +424,7 @@ pub fn steps(case: Case<'_>, request: &OperatorRequest, plan: &Switchover) -> Ve
     let mut steps =
         candidate.map(|it| stage::switch(case.cluster, seen, &it, plan)).unwrap_or_default();
     let goal = StepKind::Hold { limit_ms: case.cluster.definition.policy.proxy_hold_ms };
-    let has_proxies = case.view.group.format >= goal.format()
-        && seen.proxies.live(case.view.now).next().is_some();
+    let has_proxies = seen.proxies.live(case.view.now).next().is_some();
     let close = steps.iter().position(|it| matches!(it.goal, StepKind::CloseForWrites { .. }));
     if let Some(at) = close.filter(|_| has_proxies) {
         steps.insert(at, Planned { target: steps[at].target.clone(), goal });

@@ -19,7 +19,7 @@ use crate::{
         loss::TailFate,
         rewind::{Miss, Rewind, Succession},
     },
-    state::{ClusterState, GroupState, Standing},
+    state::{ClusterState, Standing},
 };
 
 /// What the record says of `extra`, which `server` has and the primary lacks.
@@ -91,8 +91,7 @@ pub(crate) fn by_all_records(case: Case<'_>, server: &ServerName, extra: &GtidSe
         Some(proved.of_history(known_uuid(case.cluster, name)?))
     });
     let proofs = proofs.chain([discarded(case.cluster, server)]);
-    let is_known = case.view.group.format >= GroupState::HEALS_IN_PLACE;
-    let proved = GtidSet::union_of(proofs.filter(|_| is_known)).common(extra);
+    let proved = GtidSet::union_of(proofs).common(extra);
     Suspicion { proved: proved.clone(), ..by_record(case.cluster, server, &extra.minus(&proved)) }
 }
 

@@ -23,7 +23,7 @@ use crate::{
         Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
         comparison::{Pass, PassChange, Scope},
     },
-    state::{Command, GroupState, Member, Standing},
+    state::{Command, Member, Standing},
 };
 
 pub(crate) fn request(case: Case<'_>, server: &ServerName, rejoin: Rejoin) -> Move {
@@ -123,12 +123,12 @@ fn is_stranded(case: Case<'_>, server: &ServerName, member: &Member) -> bool {
         .and_then(|it| it.receiver_error.as_ref())
         .is_some_and(|it| ReplicaFacts::is_fatal(it.0));
     let would_skip = crate::decide::rules::server::member::is_from_old_backup(case, server, facts);
-    case.view.group.format >= GroupState::HEALS_IN_PLACE
-        && match member.standing {
-            Standing::Member => is_refused,
-            Standing::Former { .. } => is_refused || would_skip || was_primary(case, server),
-            Standing::Quarantined { .. } => false,
-        }
+    let is_stranded = match member.standing {
+        Standing::Member => is_refused,
+        Standing::Former { .. } => is_refused || would_skip || was_primary(case, server),
+        Standing::Quarantined { .. } => false,
+    };
+    is_stranded
         && (would_skip || rejoin::has_missed_binlogs(case, facts))
         && crate::decide::rules::server::history::skip(case, server, facts).is_none()
         && !case

@@ -23,7 +23,7 @@ use crate::{
         Attempt, ClusterName, Copier, Discard, GtidSet, MissingRows, ServerFacts, ServerName,
         StepKind, rewind::RewindTask,
     },
-    state::{ClusterState, GroupState, Member, Planned, Standing},
+    state::{ClusterState, Member, Planned, Standing},
 };
 
 /// What would be done, and every reason why not.
@@ -75,8 +75,7 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
     let is_examined = matches!(member.standing, Standing::Quarantined { saved: Some(_), .. })
         || matches!(member.standing, Standing::Former { .. })
         || member.standing == Standing::Member && errant_of(case, server).is_empty();
-    if member.left_out.is_some() && (view.group.format < GroupState::HEALS_IN_PLACE || !is_examined)
-    {
+    if member.left_out.is_some() && !is_examined {
         out.refusals.push(format!("{server} is drained, so the managers leave it alone; run `conclave undrain {name} {server}` first"));
         return out;
     }
@@ -213,7 +212,6 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
 /// Whether this request replaces the data of a replica without errant transactions. The operator needs no reason for that.
 pub(crate) fn is_copied_on_request(case: Case<'_>, server: &ServerName, discard: Discard) -> bool {
     discard == Discard::All
-        && case.view.group.format >= GroupState::RENEWS_IDENTITIES
         && case.cluster.members.get(server).is_some_and(|it| it.standing == Standing::Member)
         && !case.seen.last_answer(server).is_some_and(ServerFacts::has_no_gtids)
         && errant_of(case, server).is_empty()

@@ -17,7 +17,7 @@ use crate::{
         identity::{Renewal, server_id},
         rewind::{Miss, Rewind, RewindTask, Succession},
     },
-    state::{GroupState, Standing},
+    state::Standing,
 };
 
 /// A primary that this manager has not reached for so long, without a failover, may start.
@@ -37,7 +37,6 @@ pub enum Hurdle {
     NoDelay,
     Unflushed,
     Unsynced,
-    Upgrade,
     ServerId,
     Statements,
     Relaxed,
@@ -68,7 +67,6 @@ impl Hurdle {
                 "a rewind needs a unit that waits for the managers after a crash, which they could not set up"
             }
             Self::Unflushed | Self::Unsynced => "a rewind needs innodb_flush_log_at_trx_commit = 1",
-            Self::Upgrade => "a rewind needs this release of Conclave on every manager",
             Self::ServerId => {
                 "a rewind or a copy needs to change the server_id, so the host must run one mysqld, whose option file ends with an !includedir line, and nothing may set server_id after zz-conclave.cnf in that folder"
             }
@@ -103,8 +101,6 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
             it.is_empty()
         });
     let is_mariadb = is_mariadb(case, server);
-    let format =
-        if is_mariadb { GroupState::RENEWS_IDENTITIES } else { GroupState::HEALS_IN_PLACE };
     let hurdles = [
         (
             !definition.mode.counts_acks()
@@ -131,7 +127,6 @@ fn recorded_hurdle(case: Case<'_>, server: &ServerName) -> Option<Hurdle> {
         ),
         (!traits.supervision.as_ref().is_some_and(is_killed), Hurdle::OrderlyStop),
         (!is_transactional, Hurdle::Tables),
-        (case.view.group.format < format, Hurdle::Upgrade),
         (is_mariadb && traits.takes_server_id != Some(true), Hurdle::ServerId),
     ];
     hurdles.into_iter().find_map(|(is_so, hurdle)| is_so.then_some(hurdle))
@@ -185,11 +180,8 @@ pub(crate) fn on_primary(
     server: &ServerName,
     facts: &ServerFacts,
 ) -> Option<StepKind> {
-    let Case { view, cluster, seen } = case;
-    let member = cluster
-        .members
-        .get(server)
-        .filter(|_| facts.is_writable() && view.group.format >= GroupState::HEALS_IN_PLACE)?;
+    let Case { cluster, seen, .. } = case;
+    let member = cluster.members.get(server).filter(|_| facts.is_writable())?;
     // A failed repair task stays on record for the operator, and a routine has its own step.
     let is_ours = |it: &StepRecord| {
         matches!(

@@ -313,8 +313,7 @@ pub fn goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
         .primary()
         .and_then(|it| cluster.repairs.get(it))
         .is_some_and(|it| it.goal == StepKind::MakeRoom && it.has_failed());
-    let may_come_first = case.view.group.format >= StepKind::MakeRoom.format() && !was_tried;
-    if are_crowded_out(case) && (may_come_first || !has_lost_acks(case)) {
+    if are_crowded_out(case) && (!was_tried || !has_lost_acks(case)) {
         return Some(StepKind::MakeRoom);
     }
     if has_lost_acks(case) {

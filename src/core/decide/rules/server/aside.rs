@@ -4,7 +4,7 @@ use super::{ackers, errant, member};
 use crate::{
     decide::case::Case,
     model::{Applier, GtidSet, Interference, Receiver, ServerFacts, ServerName},
-    state::{ClusterState, Command, GroupState, Standing},
+    state::{ClusterState, Command, Standing},
 };
 
 /// A server with more unread errant transactions than this counts as a second writer at once.
@@ -50,8 +50,8 @@ pub(crate) fn may_be_promoted(case: Case<'_>, server: &ServerName) -> bool {
 
 /// Records the next such change. This comes before a failover, which must not use the server.
 pub(crate) fn record(case: Case<'_>) -> Option<Command> {
-    let Case { view, cluster, seen } = case;
-    let is_possible = view.group.format >= GroupState::HEALS_IN_PLACE && cluster.attempt.is_none();
+    let Case { cluster, seen, .. } = case;
+    let is_possible = cluster.attempt.is_none();
     let mut servers =
         seen.interferences.keys().filter(|it| is_possible && !may_be_promoted(case, it));
     servers.find_map(|it| Some(command(cluster, it, Some(unrecorded(case, it)?))))

@@ -10,7 +10,7 @@ use crate::{
         Durability, MissingRows, PromotionRule, ServerFacts, ServerName, StepKind,
         crash::{Redo, Relaxed},
     },
-    state::{Command, GroupState},
+    state::Command,
 };
 
 /// InnoDB flushes the redo log once a second, so earlier commits are on disk this long after the setting is back.
@@ -21,11 +21,10 @@ const RETURN_S: u64 = 60;
 
 /// The command that brings a server's record up to its last probe. The record of an ended process stays until it is examined.
 pub(crate) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
-    let Case { view, cluster, seen } = case;
+    let Case { cluster, seen, .. } = case;
     let (member, facts) = cluster.members.get(server).zip(seen.last_answer(server))?;
     // The record has a failover's own change of the flushing before that change is made.
-    if view.group.format < GroupState::RENEWS_IDENTITIES
-        || cluster.definition.policy.watch_only
+    if cluster.definition.policy.watch_only
         || facts.sync_binlog == Durability::MARK
         || !member::is_itself(cluster, server, facts)
     {
@@ -60,12 +59,11 @@ pub(crate) fn examination(
     server: &ServerName,
     facts: &ServerFacts,
 ) -> Option<StepKind> {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let member = cluster.members.get(server).filter(|it| !it.way_back.is_copying)?;
     let started_at = facts.conditions.started_at?;
     let of_failover = || {
-        let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES
-            && fitness::of(case, server).has(Unfit::RestartedUnflushed);
+        let is_due = fitness::of(case, server).has(Unfit::RestartedUnflushed);
         // The record has no start time of that process, so every crash counts as a power loss.
         is_due.then(|| Relaxed {
             started_at: 0,

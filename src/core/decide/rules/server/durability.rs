@@ -4,7 +4,7 @@
 use crate::{
     decide::case::Case,
     model::{Durability, Election, GtidSet, ServerFacts, ServerName, StepKind},
-    state::{ClusterState, GroupState, Planned},
+    state::{ClusterState, Planned},
 };
 
 /// With a smaller backlog the additional steps take longer than they save.
@@ -16,7 +16,7 @@ pub fn around(
     (election, executed): (&Election, &GtidSet),
     recovery: Vec<Planned>,
 ) -> Vec<Planned> {
-    let Case { view, cluster, seen } = case;
+    let Case { cluster, seen, .. } = case;
     let candidate = &election.candidate;
     let facts = seen.answer_if_up(candidate);
     let rescued = election.rescues.iter().map(|rescue| &rescue.gtids);
@@ -28,7 +28,6 @@ pub fn around(
     };
     let is_failover = cluster.attempt.iter().all(|it| it.opening.cause.switchover().is_none());
     let relaxes = cluster.definition.policy.fast_catch_up
-        && view.group.format >= GroupState::RELAXES_FLUSHING
         && is_failover
         && facts.is_some_and(can_relax)
         && backlog.count() >= WORTH_IT;

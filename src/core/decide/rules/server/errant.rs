@@ -11,7 +11,7 @@ use super::{ackers, fitness, member, traits};
 use crate::{
     decide::case::Case,
     model::{ErrantPolicy, GtidSet, Mode, ServerFacts, ServerName, StepKind, Task, gtid::Origin},
-    state::{ClusterState, GroupState, Member, Standing},
+    state::{ClusterState, Member, Standing},
 };
 
 /// Errant transactions by server.
@@ -22,7 +22,6 @@ pub type Errant = BTreeMap<ServerName, GtidSet>;
 /// once replication has overtaken it.
 pub(crate) fn is_tolerable(case: Case<'_>, set: &GtidSet) -> bool {
     case.cluster.definition.policy.errant == ErrantPolicy::Tolerate
-        && case.view.group.format >= GroupState::TOLERATES_ERRANT
         && !set.is_of_places()
         && (set.is_exact()
             || case
@@ -51,7 +50,7 @@ pub(crate) fn is_of_needed_replica(
     (server, facts): (&ServerName, &ServerFacts),
     errant: &GtidSet,
 ) -> bool {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let is_replica = |member: &Member| match member.standing {
         Standing::Member => true,
         Standing::Quarantined { .. } => !has_writes_of_a_primary(cluster, server),
@@ -61,8 +60,7 @@ pub(crate) fn is_of_needed_replica(
         cluster.members.iter().filter(|(name, _)| *name != server && !cluster.is_primary(name));
     let is_last = member::is_member(cluster, server)
         && others.all(|(_, it)| matches!(it.standing, Standing::Quarantined { .. }));
-    view.group.format >= GroupState::HAS_INTERVENTIONS
-        && cluster.members.get(server).is_some_and(|it| is_replica(it) && it.rejoin.is_none())
+    cluster.members.get(server).is_some_and(|it| is_replica(it) && it.rejoin.is_none())
         && !fitness::of(case, server).is_half_copied()
         && is_tolerable(case, errant)
         && errant.of_origins(&[&facts.uuid]) == *errant
@@ -132,7 +130,7 @@ pub(crate) fn is_harmless(
     (server, facts): (&ServerName, &ServerFacts),
     errant: &GtidSet,
 ) -> bool {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let is_read = cluster.members.get(server).filter(|it| it.rejoin.is_none()).is_some_and(|it| {
         match it.standing {
             Standing::Member => !may_change_rows(case, server, errant),
@@ -141,7 +139,6 @@ pub(crate) fn is_harmless(
         }
     });
     is_read
-        && view.group.format >= GroupState::HAS_INTERVENTIONS
         && errant.is_exact()
         && is_tolerable(case, errant)
         && errant.of_origins(&[&facts.uuid]) == *errant
@@ -150,9 +147,8 @@ pub(crate) fn is_harmless(
 
 /// With `heal`: the step that resolves the replicas' inert errant transactions.
 pub(crate) fn injection(case: Case<'_>, primary: &ServerFacts) -> Option<StepKind> {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let is_due = cluster.definition.policy.heal
-        && view.group.format >= GroupState::HEALS_IN_PLACE
         && cluster.pause.is_none()
         && cluster.running_routine().is_none()
         && case.seen.stuck.is_none();

@@ -8,7 +8,6 @@ use super::{
 use crate::{
     decide::{case::Case, rules::failover::order},
     model::{GtidSet, MissingRows, Problem, ReplicaFacts, ServerFacts, ServerName, StepKind, Task},
-    state::GroupState,
 };
 
 /// The transactions that a dump has added to the primary's `gtid_purged`, if the replica lacks no other purged one. No server
@@ -33,9 +32,8 @@ fn is_refused(facts: &ServerFacts) -> bool {
 /// Lets an acker connect again without those transactions, while too few others are left for a commit. Its rows are then in
 /// doubt.
 pub(crate) fn skip(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> Option<StepKind> {
-    let Case { view, cluster, .. } = case;
-    let is_due = view.group.format >= GroupState::HEALS_IN_PLACE
-        && cluster.primary_term().is_some_and(|it| it.ackers.contains(server))
+    let Case { cluster, .. } = case;
+    let is_due = cluster.primary_term().is_some_and(|it| it.ackers.contains(server))
         && is_refused(facts)
         && ackers::are_too_few(case);
     let goal = StepKind::Task { task: Task::SkipUnlogged(is_due.then(|| unlogged(case, facts))??) };

@@ -7,7 +7,7 @@ use crate::{
         GtidSet, Origin, ServerFacts, ServerName, StepKind, Task,
         gtid::server_identity,
         identity::{self, Renewal},
-        rewind::{Rewind, RewindTask},
+        rewind::RewindTask,
     },
     state::{ClusterState, Command, GroupState},
 };
@@ -22,11 +22,10 @@ pub(crate) fn next(case: Case<'_>, server: &ServerName) -> Option<String> {
 
 /// Whether the managers may try to change the identity in the server's files. The step proves its own result.
 fn is_settable(case: Case<'_>, server: &ServerName) -> bool {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let is_mariadb = member::known_uuid(cluster, server).and_then(identity::server_id).is_some();
     cluster.definition.server(server).is_some_and(|it| it.ssh.is_some())
         && !(is_mariadb && traits::of(case, server).takes_server_id == Some(false))
-        && view.group.format >= GroupState::RENEWS_IDENTITIES
 }
 
 fn write(uuid: String) -> StepKind {
@@ -58,7 +57,6 @@ pub(crate) fn has_lost_tail(case: Case<'_>, server: &ServerName) -> bool {
         && case.facts(server).is_some_and(|it| !it.has_no_gtids())
         && has_lost(case, server)
         && !is_written(case, server)
-        && case.view.group.format >= GroupState::RENEWS_IDENTITIES
 }
 
 fn would_repeat(case: Case<'_>, server: &ServerName) -> bool {
@@ -90,9 +88,7 @@ pub(crate) fn against_rejoin(case: Case<'_>, server: &ServerName, extra: &GtidSe
         return Vec::new();
     }
     let own = own(case, server, extra);
-    let is_harmless = own.is_empty()
-        || is_spendable(case, &own)
-        || case.view.group.format < GroupState::RENEWS_IDENTITIES;
+    let is_harmless = own.is_empty() || is_spendable(case, &own);
     if is_harmless && !has_lost_tail(case, server) {
         return holders(case, server, &own);
     }
@@ -248,21 +244,13 @@ fn has_started_with_next(case: Case<'_>, server: &ServerName) -> bool {
 
 /// The command that records such a UUID.
 pub(crate) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
-    let Case { view, cluster, .. } = case;
-    let (member, facts) = cluster.members.get(server).zip(case.facts(server))?;
-    if !has_started_with_next(case, server) {
-        return None;
-    }
-    let (cluster, server, uuid) =
-        (cluster.definition.name.clone(), server.clone(), facts.uuid.clone());
-    if view.group.format >= GroupState::RENEWS_IDENTITIES {
-        return Some(Command::RenewIdentity { cluster, server, uuid });
-    }
-    // During an upgrade only this command changes an identity. It forgets the rest of the server's record.
-    let is_rolled_back = matches!(&member.way_back.rewind, Some(Rewind::Cut { tail, .. })
-        if facts.executed.common(&tail.gtids).is_empty());
-    (is_rolled_back && member.missing_rows().next().is_none() && case.cluster.attempt.is_none())
-        .then_some(Command::AcceptIdentity { cluster, server, uuid })
+    let Case { cluster, .. } = case;
+    let facts = case.facts(server).filter(|_| has_started_with_next(case, server))?;
+    Some(Command::RenewIdentity {
+        cluster: cluster.definition.name.clone(),
+        server: server.clone(),
+        uuid: facts.uuid.clone(),
+    })
 }
 
 /// The server in whose history `uuid` has been replaced or retired, so that `server` must not take it.

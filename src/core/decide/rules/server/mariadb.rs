@@ -42,19 +42,3 @@ pub fn must_be_fenced(cluster: &ClusterState, server: &ServerName, facts: &Serve
         && !(facts.read_only && facts.replica_is_running())
         && semi_sync.is_some_and(|it| may_wait || it.waiting > 0)
 }
-
-/// A text about MySQL's settings and statements, with MariaDB's names. No rule calls it: remedies are printed by
-/// [`crate::model::Syntax`].
-pub fn in_its_terms(facts: &ServerFacts, text: &str) -> String {
-    const NAMES: [(&str, &str); 7] = [
-        ("_semi_sync_source_", "_semi_sync_master_"),
-        ("_semi_sync_replica_", "_semi_sync_slave_"),
-        ("wait_no_replica", "wait_no_slave"),
-        ("SET PERSIST", "SET GLOBAL"),
-        ("CHANGE REPLICATION SOURCE", "CHANGE MASTER"),
-        ("SOURCE_", "MASTER_"),
-        (" REPLICA ", " SLAVE "),
-    ];
-    let names = NAMES.iter().filter(|_| facts.family() == Family::MariaDb);
-    names.fold(text.to_owned(), |text, (mysql, mariadb)| text.replace(mysql, mariadb))
-}

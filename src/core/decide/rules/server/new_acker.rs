@@ -7,16 +7,15 @@ use super::{member, vouch};
 use crate::{
     decide::case::Case,
     model::{Family, Micros, ServerName},
-    state::{Command, GroupState},
+    state::Command,
 };
 
 /// The command that notes the process of a future acker, or that ends the note once the usual proof has taken over.
 pub(crate) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
-    let Case { view, cluster, seen } = case;
+    let Case { cluster, seen, .. } = case;
     let (member, facts) = cluster.members.get(server).zip(case.facts(server))?;
     let primary_term = cluster.primary_term().filter(|it| {
         it.acks > 0
-            && view.group.format >= GroupState::RENEWS_IDENTITIES
             && cluster.attempt.is_none()
             && facts.family() == Family::Mysql
             && member::is_itself(cluster, server, facts)

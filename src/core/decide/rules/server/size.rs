@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use crate::{
     decide::case::Case,
     model::{Duties, Event, Micros, Problem},
-    state::GroupState,
 };
 
 /// The bytes of `gtid_executed`. The command that opens a failover holds the set once for each manager.
@@ -33,11 +32,10 @@ fn recordable(events: &BTreeSet<Event>) -> impl Iterator<Item = &Event> {
 
 /// Cuts the events down to those that fit. A new primary has exactly the `known` events, and the count of the omitted ones then
 /// stays, so that status names them. An operator's change of any event ends that.
-pub(crate) fn fit(duties: &mut Duties, known: &Duties, format: u32) {
+pub(crate) fn fit(duties: &mut Duties, known: &Duties) {
     let all = duties.events.len();
     duties.events = recordable(&duties.events).cloned().collect();
     duties.omitted_events = match all - duties.events.len() {
-        _ if format < GroupState::COUNTS_OMITTED_EVENTS => None,
         0 => known.omitted_events.filter(|_| duties.events == known.events),
         omitted => Some(u32::try_from(omitted).unwrap_or(u32::MAX)),
     };

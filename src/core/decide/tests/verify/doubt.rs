@@ -144,7 +144,6 @@ fn everyday_events_raise_no_doubt() {
 #[test]
 fn group_in_format_22_records_and_shows_no_new_reason() {
     let mut group = Group::adopted();
-    group.apply(Command::Upgrade { format: 22 });
     assert!(told(&shown(&mut group, |it| fail(it, 1062))).is_empty());
     assert_eq!(doubts(&passed(group, &[(2, rows())])), ["other_rows"]);
 }

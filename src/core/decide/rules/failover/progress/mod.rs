@@ -29,7 +29,7 @@ use crate::{
         Attempt, Election, GtidSet, Micros, Mono, ServerName, Stage, StepEvidence, StepKind,
         StepRecord, Term,
     },
-    state::{ClusterState, Command, GroupState},
+    state::{ClusterState, Command},
 };
 
 /// Pause before a failed step is tried again.
@@ -89,13 +89,11 @@ impl<'a> Driver<'a> {
     }
 
     fn pass(&self, election: &Election) -> Command {
-        let steps = stage::promote(self.cluster, self.seen, election);
-        let is_known = self.view.group.format >= GroupState::MAKES_READY;
         Command::PassPointOfNoReturn {
             cluster: self.attempt.cluster().clone(),
             epoch: self.attempt.epoch(),
             executed: self.applied_by(&election.candidate),
-            steps: if is_known { steps } else { stage::without_making_ready(steps) },
+            steps: stage::promote(self.cluster, self.seen, election),
             at_us: self.at(),
         }
     }

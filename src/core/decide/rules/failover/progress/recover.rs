@@ -21,7 +21,7 @@ use crate::{
         Cause, Election, Micros, Obstacle, Ranked, Rescue, Retry, StepKind, StepOutcome,
         StepRecord, StepRun,
     },
-    state::{GroupState, Planned},
+    state::Planned,
 };
 
 /// How long the promotion waits for a replica that may be left behind.
@@ -50,10 +50,9 @@ impl Driver<'_> {
         &'s self,
         election: &'s Election,
     ) -> impl Iterator<Item = Planned> + 's {
-        let is_known = self.view.group.format >= GroupState::MAKES_READY;
         let behind =
             places::behind_with(self.cluster, self.attempt, election, places::purging(self.seen));
-        behind.filter(move |_| is_known).map(|(name, donor)| {
+        behind.map(|(name, donor)| {
             let goal = StepKind::CatchUp { donor, target: election.target.clone() };
             Planned { target: name.clone(), goal }
         })
@@ -191,8 +190,7 @@ impl Driver<'_> {
 
     /// Whether the replica of this step must not be left behind. Only an operator can allow that.
     fn must_come_along(&self, step: &StepRecord) -> bool {
-        self.view.group.format >= GroupState::LEAVES_NOBODY_BEHIND
-            && places::must_come_along(self.cluster, &step.target)
+        places::must_come_along(self.cluster, &step.target)
     }
 
     /// Whether the promotion waits for this replica. Relay logs are deleted when their server is promoted or repointed,

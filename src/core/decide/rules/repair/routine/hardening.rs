@@ -14,7 +14,7 @@ use crate::{
         Actor, Millis, ServerName, Setting, StepKind, Supervision, Task,
         routine::{Ending, Entry, Item},
     },
-    state::{Amendment, Command, GroupState},
+    state::{Amendment, Command},
 };
 
 /// Items of which each needs the one before.
@@ -56,8 +56,7 @@ pub(super) fn for_packages(
         Some(Supervision::Unit { name, .. }) => name,
         Some(Supervision::None) | None => service?.clone(),
     };
-    let is_understood = case.view.group.format >= GroupState::HEALS_IN_PLACE;
-    is_understood.then(|| Item::task(server, Task::PreparePackages { unit }))
+    Some(Item::task(server, Task::PreparePackages { unit }))
 }
 
 /// The plugins come alone, because their variables are found missing only afterwards.

@@ -13,12 +13,11 @@ use crate::{
 
 /// A replica of the primary, if all its errant transactions were read as such statements.
 fn with_inert<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFacts, GtidSet)> {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let facts = case.facts(server).filter(|it| it.family() == Family::MariaDb && it.read_only)?;
     let primary = cluster.definition.server(cluster.primary()?)?;
     let found = member::errant(case.facts(&primary.name).filter(|it| it.is_writable())?, facts);
     let is_due = !found.is_empty()
-        && view.group.format >= StepKind::Overtake.format()
         && cluster.pause.is_none()
         && cluster.members.get(server)?.left_out.is_none()
         && facts.replica.as_ref()?.follows(primary)

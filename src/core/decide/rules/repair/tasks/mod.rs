@@ -34,7 +34,7 @@ use crate::{
         view::Move,
     },
     model::{ClusterName, Micros, ServerFacts, ServerName, StepKind, StepRecord, Term},
-    state::{ClusterState, Command, GroupState, Planned, Standing},
+    state::{ClusterState, Command, Planned, Standing},
 };
 
 /// Pause before a failed repair task is tried again.
@@ -218,9 +218,7 @@ fn plan(cluster: &ClusterState, server: &ServerName, goal: StepKind) -> Move {
 /// Whether a step on a host has failed, and later steps were numbered since. One of them may have reached the same host
 /// to drop a VIP. The host then refuses every lower step number (safety invariant 6).
 fn is_overtaken(case: Case<'_>, step: &StepRecord) -> bool {
-    // A manager of an older format would drop the runs of a rebuild that gets a new number.
     let swaps_data = matches!(step.goal, StepKind::Rebuild { .. })
-        && case.view.group.format >= GroupState::HEALS_IN_PLACE
         && case.cluster.definition.server(&step.target).is_some_and(|it| it.ssh.is_some());
     (step.goal.is_remote() || swaps_data)
         && step.has_failed()

@@ -13,19 +13,14 @@ use crate::{
     model::{
         HookCall, HookEvent, Outcome, PrimaryTerm, RestartPolicy, ServerFacts, ServerName, StepKind,
     },
-    state::{ClusterState, GroupState},
+    state::ClusterState,
 };
 
 /// The repair task that the primary needs.
 pub(super) fn primary_goal(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
     let Case { view, cluster, seen } = case;
     let primary_term = cluster.primary_term()?;
-    let is_known = view.group.format >= GroupState::JOINS_LATE;
-    if is_known
-        && !primary_term.is_open
-        && facts.read_only
-        && lacks_mapping(cluster, primary_term, facts)
-    {
+    if !primary_term.is_open && facts.read_only && lacks_mapping(cluster, primary_term, facts) {
         return Some(StepKind::Detach);
     }
     let is_to_be_opened = match primary_term.is_open {

@@ -19,7 +19,7 @@ use crate::{
         Actor, Applier, ClusterName, Family, Receiver, ServerFacts, ServerName,
         comparison::{Absence, Part, Pass, PassStep, Scope, Verdict, Wait},
     },
-    state::{GroupState, Standing},
+    state::Standing,
 };
 
 /// A pass waits while a replica lags by more seconds than this, beyond its delay. It does not wait for a longer delay.
@@ -68,11 +68,9 @@ fn is_supported(facts: &ServerFacts) -> bool {
 
 /// The replicas for `note.never_verified`.
 pub(crate) fn never_compared(case: Case<'_>) -> Vec<ServerName> {
-    let Case { view, cluster, seen } = case;
+    let Case { cluster, seen, .. } = case;
     let primary = cluster.primary().and_then(|it| seen.last_answer(it));
-    let is_due = primary.is_some_and(is_supported)
-        && view.group.format >= GroupState::VERIFIES_BY_TABLE
-        && cluster.running_pass().is_none();
+    let is_due = primary.is_some_and(is_supported) && cluster.running_pass().is_none();
     let replicas = cluster.members.iter().filter(|(name, it)| {
         is_due
             && !cluster.is_primary(name)

@@ -15,7 +15,7 @@ use crate::{
         Attempt, GtidSet, Holding, Mono, Rescue, ServerName, StepKind, WitnessCopy, WitnessDuty,
         WitnessFaultKind, WitnessSource, WitnessTask,
     },
-    state::{ClusterState, GroupState, Planned},
+    state::{ClusterState, Planned},
 };
 
 pub(crate) type Holdings = BTreeMap<ServerName, Holding>;
@@ -174,9 +174,8 @@ pub(crate) fn spare(case: Case<'_>) -> impl Iterator<Item = &ServerName> {
 /// The witnesses that may acknowledge a new primary's first commits alone, because a second witness answers and can get a new
 /// copy only from that primary. They are on other hosts than `candidate`.
 pub(crate) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerName> {
-    let Case { view, cluster, .. } = case;
-    let is_due = view.group.format >= GroupState::RENEWS_IDENTITIES
-        && cluster.definition.policy.repair
+    let Case { cluster, .. } = case;
+    let is_due = cluster.definition.policy.repair
         && cluster.primary().is_some_and(|it| case.facts(it).is_none())
         && spare(case).any(|it| admitted(case, it).is_none());
     let names = cluster.witnesses.keys().filter(|_| is_due);

@@ -16,7 +16,7 @@ use crate::{
         Setting, StepKind, Syntax, Task, not_cloned,
         routine::{Ending, Guest, Item, Kind},
     },
-    state::{Command, GroupState, Reply},
+    state::{Command, Reply},
 };
 
 /// The time that a new or returned replica gets to catch up, in seconds.
@@ -359,8 +359,7 @@ impl Planner<'_> {
             !definition.mode.counts_acks() && cluster.primary_term().is_some_and(|it| it.acks == 0);
         let harden = (!keeps_semi_sync).then_some(Item::Harden(None));
         self.add([Item::WayBack([Item::Resume].into_iter().chain(harden).collect()), Item::Pause]);
-        let undoes_links = self.case.view.group.format >= GroupState::HEALS_IN_PLACE;
-        for server in self.servers().into_iter().filter(|_| undoes_links) {
+        for server in self.servers() {
             self.add(hardening::optional(self.former_link(server)));
         }
         // The primary comes first, so that its commits never wait for a replica that no longer acknowledges.
