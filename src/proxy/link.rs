@@ -20,7 +20,7 @@ use crate::{
     fault::{Fault, Refusal, Side},
     passwords::Secret,
     protocol::{Reader, command, error_code, error_text, handshake::*, put_text, status},
-    tls::ToServers,
+    tls::{ToServers, provider},
     wire::Wire,
 };
 
@@ -254,7 +254,7 @@ fn acceptor(authority: &Issuer<'_, KeyPair>, names: &[String]) -> Result<TlsAcce
         let name = names.first().map_or("Conclave witness", String::as_str);
         params.distinguished_name.push(DnType::CommonName, name);
         let chain = vec![params.signed_by(&key, authority)?.der().clone()];
-        Ok(ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+        Ok(ServerConfig::builder_with_provider(provider().into())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_single_cert(chain, PrivatePkcs8KeyDer::from(key.serialize_der()).into())?)

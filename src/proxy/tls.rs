@@ -182,6 +182,6 @@ impl ServerCertVerifier for Verifier {
     deprecated,
     reason = "rustls prefers a provider with post-quantum algorithms, which would need CMake"
 )]
-fn provider() -> rustls::crypto::CryptoProvider {
+pub(crate) fn provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
