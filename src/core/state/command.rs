@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::GroupState;
 use crate::model::{
-    Actor, Cause, ClusterDefinition, ClusterName, Duties, Election, Epoch, FailoverId, Files,
-    FirstCommit, GtidSet, Guard, Micros, Opening, Outcome, Rejection, Rejoin, ServerName, StepId,
-    StepKind, StepOutcome, Term,
+    Actor, ClusterDefinition, ClusterName, Duties, Election, Epoch, FailoverId, Files, FirstCommit,
+    GtidSet, Guard, Micros, Opening, Outcome, Rejection, Rejoin, ServerName, StepId, StepKind,
+    StepOutcome, Term,
 };
 
 /// A step to be added to the record; the state numbers it.

@@ -11,7 +11,11 @@ use crate::model::{
 };
 
 impl Pass {
-    fn own<'a>(&'a self, server: &ServerName, object: &Object) -> impl Iterator<Item = &'a Found> {
+    pub(super) fn own<'a>(
+        &'a self,
+        server: &ServerName,
+        object: &Object,
+    ) -> impl Iterator<Item = &'a Found> {
         let is_own = move |it: &&Finding| it.server == *server && it.object == *object;
         self.findings.iter().filter(is_own).map(|it| &it.found)
     }

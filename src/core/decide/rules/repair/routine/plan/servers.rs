@@ -379,8 +379,7 @@ impl Planner<'_> {
             .server(primary)
             .map_or(&definition.admin_account, |it| definition.admin_account_on(it));
         let has_foreign = !checks::foreign_replicas(self.case.view, self.name).is_empty();
-        let drops_accounts = undoes_links && !has_foreign;
-        rest.extend(drops_accounts.then(|| Item::task(primary, Task::DropMadeAccounts)));
+        rest.extend((!has_foreign).then(|| Item::task(primary, Task::DropMadeAccounts)));
         if has_foreign {
             self.note("stays: the schema conclave and the managers' account, because a replica outside the cluster would drop them too");
         } else if account == OWN_ACCOUNT {
