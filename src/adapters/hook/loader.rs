@@ -21,9 +21,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use conclave_core::model::escape::for_mysql as quoted;
-
 use self::words::Command;
+use crate::adapters::ssh::shell::quote as quoted;
 
 /// A call has at most two passwords.
 const PLACEHOLDERS: [&str; 2] = ["CONCLAVE_HIDDEN_1", "CONCLAVE_HIDDEN_2"];
