@@ -16,7 +16,5 @@ pub mod run;
 pub mod tls;
 pub mod turnstile;
 
-use conclave_durable as durable;
-
 pub use conclave_binlog as binlog;
 pub use conclave_raft as raft;

@@ -67,7 +67,7 @@ pub(super) async fn fetch(reach: &Reach) -> Result<(Export, String), Failure> {
 pub(super) async fn export(reach: &Reach, file: PathBuf) -> Done {
     let (export, json) = fetch(reach).await?;
     let wrong = |error| Failure::refused(format!("cannot write {}: {error}", file.display()));
-    crate::durable::replace(&file, json.as_bytes(), 0o644, None).map_err(wrong)?;
+    conclave_durable::replace(&file, json.as_bytes(), 0o644, None).map_err(wrong)?;
     let count = export.state.clusters.len();
     println!("{}: exported {count} cluster(s) from manager {}", file.display(), export.manager);
     Ok(0)

@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
-    io::{self, Write},
+    fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use crate::{directory::unless_missing, lock, store};
+use crate::{directory::unless_missing, lock};
 
 const FILE: &str = "revoked.txt";
 const RETRY: Duration = Duration::from_secs(60);
@@ -55,12 +54,7 @@ impl Revoked {
         let _writing = lock(&self.writing);
         let text: String =
             lock(&self.fingerprints).iter().flat_map(|it| [it.as_str(), "\n"]).collect();
-        let part = self.dir.join("revoked.part");
-        let mut file = store::create(&part)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(part, self.dir.join(FILE))?;
-        File::open(&self.dir)?.sync_all()
+        conclave_durable::replace(&self.dir.join(FILE), text.as_bytes(), 0o600, None)
     }
 }
 

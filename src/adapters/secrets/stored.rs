@@ -14,7 +14,7 @@ use std::{
 use conclave_core::model::ClusterName;
 use serde::{Deserialize, Serialize};
 
-use crate::{contain::Unpoisoned, durable};
+use crate::contain::Unpoisoned;
 
 /// The folder in a manager's data directory.
 pub(crate) const FOLDER: &str = "secrets";
@@ -187,11 +187,11 @@ fn write(folder: &Path, new: &Entries, all: &Entries) -> io::Result<()> {
     for (key, entry) in new.iter().filter(|(key, _)| is_file(key)) {
         let path = folder.join(digest(key));
         match &entry.value {
-            Some(value) => durable::replace(&path, value.as_bytes(), 0o600, None)?,
+            Some(value) => conclave_durable::replace(&path, value.as_bytes(), 0o600, None)?,
             None => drop(fs::remove_file(path)),
         }
     }
-    durable::replace(&folder.join(INDEX), &serde_json::to_vec(all)?, 0o600, None)
+    conclave_durable::replace(&folder.join(INDEX), &serde_json::to_vec(all)?, 0o600, None)
 }
 
 #[cfg(test)]

@@ -20,7 +20,6 @@ use super::{
 use crate::{
     api::client,
     cli::{Done, Failure, fleet::authority_dir, reach::Reach, rebuild, waits::POLL},
-    durable,
     tls::{self, Holder, Subject, TlsFiles},
 };
 
@@ -65,7 +64,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 fn write(path: &Path, content: &[u8], mode: u32) -> Result<(), Failure> {
-    durable::replace(path, content, mode, None)
+    conclave_durable::replace(path, content, mode, None)
         .map_err(|error| Failure::refused(format!("cannot write {}: {error}", path.display())))
 }
 

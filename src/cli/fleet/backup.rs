@@ -25,7 +25,6 @@ use crate::{
         rebuild,
         waits::POLL,
     },
-    durable,
     tls::TlsFiles,
 };
 
@@ -133,7 +132,7 @@ pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
         );
     }
     if !args.dry_run {
-        durable::replace(
+        conclave_durable::replace(
             &args.file,
             &serde_json::to_vec(&backup).map_err(Failure::refused)?,
             0o600,
@@ -294,7 +293,7 @@ fn unpack(backup: &Backup, dir: &Path) -> Result<Option<Reach>, Failure> {
     let tls = dir.join("tls");
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&tls).map_err(failed(dir))?;
     let write = |path: PathBuf, content: &[u8]| {
-        durable::replace(&path, content, 0o600, None).map_err(failed(dir)).map(|()| path)
+        conclave_durable::replace(&path, content, 0o600, None).map_err(failed(dir)).map(|()| path)
     };
     write(dir.join("export.json"), backup.export.as_bytes())?;
     for (file, name) in backup.authority.iter().filter_map(|it| Some((it, it.path.file_name()?))) {

@@ -23,7 +23,6 @@ use crate::{
         init::{hosts, witnesses},
     },
     config::{self, ClientConfig, ManagerConfig, Security, witness::WitnessConfig},
-    durable,
     tls::TlsFiles,
 };
 
@@ -124,7 +123,7 @@ impl File {
         }
         let owner = fs::metadata(&self.path)
             .map_or((user.uid.as_raw(), user.gid.as_raw()), |it| (it.uid(), it.gid()));
-        durable::replace(&self.path, &self.content(), self.mode, Some(owner))
+        conclave_durable::replace(&self.path, &self.content(), self.mode, Some(owner))
     }
 }
 

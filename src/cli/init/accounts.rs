@@ -138,7 +138,7 @@ pub(super) fn create(
             ));
         }
         let password = crate::adapters::secrets::new_password().map_err(Failure::refused)?;
-        crate::durable::create(file, password.expose_secret(), 0o600).map_err(|error| {
+        conclave_durable::create(file, password.expose_secret(), 0o600).map_err(|error| {
             Failure::refused(format!("cannot write {}: {error}", file.display()))
         })?;
     }

@@ -98,7 +98,7 @@ pub(super) async fn add(reach: &Reach, plan: &Plan<'_>, dir: &Path) -> Result<()
     let added = async {
         admit_managers(reach, name, (plan.ssh, plan.hosts), entries, dir).await?;
         let text = config::cluster::to_toml_without_policy(plan.definition);
-        crate::durable::create(&dir.join(format!("{name}.toml")), &text, 0o600)
+        conclave_durable::create(&dir.join(format!("{name}.toml")), &text, 0o600)
             .map_err(Failure::refused)?;
         let (scripts, more) = (&plan.imported.scripts, plan.imported.secrets.expose_secret());
         if !scripts.is_empty() || !more.is_empty() {

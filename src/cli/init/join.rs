@@ -281,7 +281,7 @@ fn write(path: &Path, file: &File, owner: Option<&User>) -> io::Result<()> {
         Readers::Hook => (0o700, true),
     };
     let owner = owner.filter(|_| is_managers).map(|it| (it.uid.as_raw(), it.gid.as_raw()));
-    crate::durable::replace(path, file.text.as_bytes(), mode, owner)
+    conclave_durable::replace(path, file.text.as_bytes(), mode, owner)
 }
 
 /// Forms the group unless it has members. Another `conclave join` may do that at the same moment.

@@ -64,7 +64,7 @@ impl Plan<'_> {
     fn fill(&self, dir: &Path) -> Result<Vec<PathBuf>, String> {
         let write = |name: &str, text: &str| {
             let path = dir.join(name);
-            let written = crate::durable::create(&path, text, 0o600);
+            let written = conclave_durable::create(&path, text, 0o600);
             written.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
             Ok::<_, String>(path)
         };

@@ -61,7 +61,7 @@ impl ProxyBundle {
 
     pub fn write(&self, file: &Path) -> Result<(), String> {
         let text = serde_json::to_vec_pretty(self).map_err(|error| error.to_string())?;
-        crate::durable::replace(file, &text, 0o600, None)
+        conclave_durable::replace(file, &text, 0o600, None)
             .map_err(|error| format!("cannot write {}: {error}", file.display()))
     }
 
