@@ -17,6 +17,10 @@ use crate::{
 /// The name of the packaged unit.
 pub(super) const UNIT: &str = "conclave-guard";
 
+/// The file that names the server of that unit. Such a guard may stop writes outside `quorum` mode, so only its operator or
+/// its own bundle starts it.
+pub(super) const ENV: &str = "guard.env";
+
 /// Run on a database host, and fence its server if the managers become unreachable
 ///
 /// In quorum mode the guard acts if its host has reached no majority of the managers for 10 s, and

@@ -284,7 +284,7 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
     if !systemctl(config, "enable", "conclave")? {
         println!("start its manager now: conclave manager --config {}", config.display());
     }
-    if !config.with_file_name("guard.env").exists() {
+    if !config.with_file_name(guard::ENV).exists() {
         systemctl(config, "enable", guard::UNIT)?;
     }
     // A witness with an empty directory gets new copies from the managers.

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     bundle::{self, Bundle, File, Readers},
+    guard::GuardBundle,
     hosts,
     proxy::ProxyBundle,
     witnesses,
@@ -38,8 +39,6 @@ use crate::{
 const DIR: &str = "/etc/conclave";
 /// The name of the packaged unit and of its user.
 const SERVICE: &str = "conclave";
-/// The file that names the server of the packaged guard.
-const GUARD_ENV: &str = "guard.env";
 /// The time that the managers get to find the primary and to place the VIPs.
 const ADOPTION: Duration = Duration::from_secs(20);
 /// The further time in which their first checks may clear the warnings.
@@ -54,7 +53,8 @@ const SETTLING: Duration = Duration::from_secs(3);
 /// It also writes witness.toml. If the cluster has a witness on this host, it enables and starts the
 /// unit conclave-witness. With proxy.bundle, it installs and starts only a proxy. The bundle of a
 /// restored group gives an installed proxy its new managers. If a unit does not start, the command
-/// disables it, and deletes the files that it has written.
+/// disables it, and deletes the files that it has written. With guard-SERVER.bundle, it installs and
+/// starts only the guard of a database host that has no manager.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -103,6 +103,14 @@ pub(in crate::cli) async fn run(args: Args) -> Done {
         proxy.writer = args.writer.unwrap_or(proxy.writer);
         return join_proxy(&proxy, (&dir, owner.as_ref()), is_service && !args.no_start);
     }
+    if let Some(bundle) = GuardBundle::parse(&text) {
+        let written = install(&bundle.files(&dir), &dir, None)?;
+        println!("The guard has its files in {}.", dir.display());
+        if is_service && !args.no_start {
+            enable(guard::UNIT, "guard").inspect_err(|_| remove(&written))?;
+        }
+        return Ok(0);
+    }
     let bundle = read.map_err(|error| error.to_string()).and_then(|_| Bundle::read(&text[..]));
     let shown = args.bundle.display().to_string();
     let bundle = bundle.map_err(|why| Failure::refused(format!("bundle {shown}: {why}")))?;
@@ -119,8 +127,7 @@ pub(in crate::cli) async fn run(args: Args) -> Done {
     }
     if is_service {
         enable(SERVICE, "manager").inspect_err(|_| remove(&written))?;
-        // The guard of a named server may stop writes in the other modes, so its operator starts it.
-        if !dir.join(GUARD_ENV).exists() {
+        if !dir.join(guard::ENV).exists() {
             enable(guard::UNIT, "guard")?;
         }
     }

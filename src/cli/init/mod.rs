@@ -11,6 +11,7 @@ mod ask;
 mod bundle;
 mod draft;
 mod further;
+mod guard;
 pub(super) mod hosts;
 mod join;
 mod login;
@@ -345,6 +346,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         let plan = Plan {
             definition: &definition,
             managers: &managers,
+            guards: &guard::needed(&definition, &managers),
             passwords: &passwords,
             ssh: &args.ssh,
             hosts: &hosts,

@@ -7,12 +7,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use conclave_core::model::ClusterDefinition;
+use conclave_core::model::{ClusterDefinition, ServerDefinition};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{
     accounts::{self, Passwords},
     bundle::{self, Bundle, Identity, Manager, MysqlTlsFiles, SshFiles, read},
+    guard::{self, GuardBundle},
     hosts::{Host, Ssh},
     login::{Ssl, SslMode},
     proxy::{self, ProxyBundle},
@@ -38,6 +39,8 @@ pub(super) struct Imported {
 pub(super) struct Plan<'a> {
     pub definition: &'a ClusterDefinition,
     pub managers: &'a [Manager],
+    /// The servers whose guards need a bundle.
+    pub guards: &'a [ServerDefinition],
     pub passwords: &'a Passwords,
     pub ssh: &'a Ssh,
     pub hosts: &'a [Host],
@@ -119,6 +122,16 @@ impl Plan<'_> {
             };
             let text = serde_json::to_string_pretty(&bundle).map_err(|error| error.to_string())?;
             paths.push(write(&format!("{name}.bundle"), &text)?);
+        }
+        let mut own = self.passwords.clone();
+        own.retain(|account, _| *account == self.definition.admin_account);
+        for server in self.guards {
+            let login =
+                (accounts::to_toml(cluster, &own).expose_secret().to_owned(), mysql.clone());
+            let names = (cluster, server.name.as_str());
+            let bundle = GuardBundle::make(names, self.managers, &certificates, login)?;
+            let text = serde_json::to_string_pretty(&bundle).map_err(|error| error.to_string())?;
+            write(&guard::file_name(&server.name), &text)?;
         }
         // Last, because it is the only change outside this directory.
         key.and_then(|it| it.public)

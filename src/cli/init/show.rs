@@ -217,6 +217,13 @@ impl Findings {
         }
         out += &ports;
         out += &format!("\nThen set the servers up, as root on a manager's host:\n{harden}");
+        for (at, server) in plan.guards.iter().enumerate() {
+            if at == 0 {
+                out += "\nStart the guard on each database host without a manager, which needs the package too:\n";
+            }
+            let bundle = quote(&dir.join(super::guard::file_name(&server.name)).to_string_lossy());
+            out += &format!("  {} conclave join - <{bundle}\n", ssh.as_root(&server.host));
+        }
         if let Some(bundle) = &self.proxy_bundle {
             out += &format!(
                 "\nStart a proxy on each application's host, which needs the package too:\n  {} conclave join - <{}\n",

@@ -237,6 +237,7 @@ fn write(dir: &Path, ssl: &Ssl, ssl_mode: SslMode) -> Result<Vec<Bundle>, Failur
         proxy: None,
         definition: &definition,
         managers: &managers,
+        guards: &definition.servers[1..2],
         passwords: &Passwords::from([("re.pl".to_owned(), PASSWORD.into())]),
         ssh: &Ssh::default(),
         hosts: &[],
@@ -308,6 +309,20 @@ fn manager_gets_the_http_port_the_ssl_mode_and_copies_of_the_tls_files() {
         assert!(copy.starts_with(&dir), "{key}");
         assert_eq!(fs::read_to_string(copy).unwrap(), key);
     }
+}
+
+#[test]
+fn guard_on_a_host_without_a_manager_gets_its_own_certificate() {
+    let root = tempfile::tempdir().unwrap();
+    let (out, dir) = (root.path().join("out"), root.path().join("etc"));
+    write(&out, &Ssl::default(), SslMode::Required).unwrap();
+    let text = fs::read(out.join("guard-db2.bundle")).unwrap();
+    join::install(&super::guard::GuardBundle::parse(&text).unwrap().files(&dir), &dir, None)
+        .unwrap();
+    let env = fs::read_to_string(dir.join("guard.env")).unwrap();
+    assert_eq!(env, "CLUSTER=app1\nSERVER=db2\nOPTIONS=\"--ssl-mode required\"\n");
+    crate::tls::TlsFiles::of(&dir.join("tls"), "guard").load().unwrap();
+    assert!(!dir.join("tls/admin.key").exists());
 }
 
 #[test]

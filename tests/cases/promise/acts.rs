@@ -90,13 +90,12 @@ fn guard_keeps_clients_off_an_isolated_primary_in_quorum_mode_and_releases_no_co
     stand::wait("a lease", || grants() == 1);
     let is_offline = || db1.sql_value("SELECT @@offline_mode").is_ok_and(|it| it == "1");
 
-    // Without managers the guard closes the primary, and they open it again.
+    // An outage of the managers alone stops nothing. It outlasts the guard's 10 s.
     let mut writer = stand::slow_writer(&lab);
     group.names().iter().for_each(|name| group.kill(name).unwrap());
-    stand::wait("the guard to close db1", is_offline);
-    let since = stand::now();
+    db1.sql_within(SOON, "DO SLEEP(14)").unwrap();
+    stand::writes_again(&mut writer, stand::now());
     group.names().iter().for_each(|name| group.start(name).unwrap());
-    stand::writes_again(&mut writer, since);
     group.wait_healthy(SOON).unwrap();
 
     lab.isolate("db1").unwrap();
@@ -161,4 +160,36 @@ fn mariadb_guard_in_quorum_mode_answers_no_waiting_commit_and_ends_the_isolated_
         }
     });
     stand::wait("the guard to end mysqld", || db1.mysqld_pid().unwrap().is_none());
+}
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn mariadb_guard_refuses_clients_of_an_idle_primary_without_ackers_and_lets_them_in_again() {
+    let lab = conclave_lab::mariadb::up_semi_sync(conclave_lab::LabSpec::default()).unwrap();
+    let mut group = stand::group(&lab, &[]);
+    let [db1, client] = ["db1", "client"].map(|name| lab.host(name).unwrap());
+    db1.sql("SET GLOBAL init_connect = 'SET @own = 1'").unwrap();
+    let _guard = group.guard("db1", &["--state-dir", "/srv/guard"]).unwrap();
+    let log = group.guard_log("db1");
+    stand::wait("a lease", || {
+        std::fs::read_to_string(&log).unwrap_or_default().contains("the lease is granted")
+    });
+    let reads = |address| {
+        client.application(address, SOON).is_ok_and(|mut it| it.sql(SOON, "SELECT 1").is_ok())
+    };
+    let mut open = client.application(db1.ip(), SOON).unwrap();
+
+    group.names().iter().for_each(|name| group.kill(name).unwrap());
+    ["db2", "db3"].iter().for_each(|name| lab.split(name, "db1").unwrap());
+    stand::wait("the guard to disconnect a client", || open.sql(SOON, "SELECT 1").is_err());
+    assert!(!reads(db1.ip()) && !db1.has_address(conclave_lab::WRITER_VIP).unwrap());
+
+    lab.heal().unwrap();
+    group.names().iter().for_each(|name| group.start(name).unwrap());
+    stand::wait("the guard to restore init_connect", || {
+        db1.sql_value("SELECT @@GLOBAL.init_connect").unwrap() == "SET @own = 1"
+    });
+    group.wait_healthy(SOON).unwrap();
+    assert_eq!(stand::writable(&lab), ["db1"]);
+    assert!(reads(conclave_lab::WRITER_VIP));
 }

@@ -131,6 +131,28 @@ fn idle_sessions_outlive_a_crash_and_a_lost_host_and_busy_ones_get_an_error() {
 }
 
 #[test]
+fn proxy_without_managers_keeps_its_route_until_it_loses_the_ackers_too() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let _proxy = group.proxy(&["--wait", "2"]).unwrap();
+    let mut reader = session(&lab, &[]);
+    group.names().iter().for_each(|name| lab.split("client", name).unwrap());
+    // The statement outlasts the proxy's 10 s without a majority.
+    reader.sql(SOON, "DO SLEEP(17)").unwrap();
+    assert_eq!(server(&mut reader), "db1");
+    let broken =
+        "SELECT COALESCE(SUM(COUNT_HANDSHAKE_ERRORS), 0) FROM performance_schema.host_cache";
+    assert_eq!(lab.host("db2").unwrap().sql_value(broken).unwrap(), "0");
+
+    ["db2", "db3"].iter().for_each(|name| lab.split("client", name).unwrap());
+    await_metric(&lab, "healthy 0");
+    assert_closed(&group, &mut reader, "SELECT 1", "nothing was sent");
+    lab.heal().unwrap();
+    await_metric(&lab, "healthy 1");
+    assert_eq!(server(&mut session(&lab, &[])), "db1");
+}
+
+#[test]
 fn proxy_without_managers_follows_cut_off_and_a_paused_one_delays_a_switchover_only_by_its_deadline()
  {
     let lab = stand::lab();

@@ -220,16 +220,11 @@ fn tutorial_leads_from_the_debian_package_to_a_failover_and_a_rejoin() {
         db1,
         "test -s /usr/share/bash-completion/completions/conclave; test ! -e /usr/bin/masterha_stop",
     );
-    let guard = "printf 'CLUSTER=app1\\nSERVER=db1\\n' >/etc/conclave/guard.env
-        mkdir /etc/systemd/system/conclave-guard.service.d
-        printf '[Service]\\nExecStart=\\n%s\\n' \"$(grep ^ExecStart /lib/systemd/system/conclave-guard.service |
-            sed 's| --watchdog [^ ]*||')\" >/etc/systemd/system/conclave-guard.service.d/no-watchdog.conf
-        systemctl daemon-reload; systemctl start conclave-guard";
-    // The machine's own watchdog must stay untouched. The start returns once the guard reports that it is ready.
-    assert!(
-        !on(db1, &format!("{guard}; systemctl show conclave-guard -p ExecStart"))
-            .contains("--watchdog")
-    );
+    let guard = on(db1, "systemctl show conclave-guard -p ActiveState,NRestarts,UnitFileState");
+    for wanted in ["ActiveState=active", "NRestarts=0", "UnitFileState=enabled"] {
+        assert!(guard.lines().any(|it| it == wanted), "{guard}");
+    }
+    on(db1, "test -s /run/conclave/host-guard.app1.db1.json");
     on(db1, "dpkg -L conclave | grep man1/conclave-init.1.gz");
     on(db1, "dpkg -i /srv/conclave-mha_*.deb; masterha_check_status --version");
     on(db1, "dpkg -r conclave-mha conclave; test -s /etc/conclave/secrets.toml");
