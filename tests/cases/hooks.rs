@@ -95,6 +95,33 @@ fn scripts_are_told_each_moment_and_one_that_hangs_or_floods_is_only_reported() 
 }
 
 #[test]
+fn script_gets_the_password_unseen_and_another_program_is_refused() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &[]);
+    let wrapper = script(&group, "change", "exec \"$0.pl\" \"$@\"").with_extension("");
+    let told = script(&group, "change.pl", "");
+    let perl = format!(
+        "#!/usr/bin/perl\nopen my $told, '>>', '{}';\nprint $told \"$ARGV[-1]\\n\", `ps -eww -o args`;\n",
+        told.display()
+    );
+    fs::write(wrapper.with_extension("pl"), perl).unwrap();
+    let table = |name| format!("[[hook]]\nname = \"{name}\"\nmha = \"master_ip_online_change\"\n");
+    hook(&group, &table("change"));
+    group.expect("m1", &["switchover", "app1", "--to", "db2", "--yes"]).unwrap();
+    let lines = lines(&told);
+    let password = lines[0].strip_prefix("--new_master_password=").unwrap();
+    assert!(lines.iter().any(|it| it.contains("change.pl --command=stop")), "{lines:?}");
+    assert!(lines.iter().all(|it| *it == lines[0] || !it.contains(password)), "{lines:?}");
+
+    std::os::unix::fs::symlink("/bin/cat", group.hooks_dir().join("cat")).unwrap();
+    let file = group.write_cluster("", &[]).unwrap();
+    fs::write(&file, format!("{}\n{}", fs::read_to_string(&file).unwrap(), table("cat"))).unwrap();
+    let end = group.cli("m1", &["cluster", "apply", &file.display().to_string()]).unwrap();
+    let said = String::from_utf8_lossy(&end.stderr);
+    assert!(!end.status.success() && said.contains("in the process list"), "{said}");
+}
+
+#[test]
 fn leader_killed_while_a_script_runs_is_followed_by_one_that_calls_it_by_the_same_key() {
     let lab = stand::lab();
     let mut group = stand::group(&lab, &[]);

@@ -18,6 +18,7 @@ mod words;
 use std::{
     fs::File,
     io::Read,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -279,7 +280,7 @@ impl<'a> Planner<'a> {
     fn find(&self, program: &str) -> Option<PathBuf> {
         let dirs = if program.contains('/') { "" } else { self.path };
         let mut files = dirs.split(':').map(|dir| self.dir.join(dir).join(program));
-        files.find(|file| file.is_file())
+        files.find(|file| file.metadata().is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0))
     }
 }
 

@@ -54,11 +54,11 @@ impl<D: ManagerHandle> Service<D> {
         }
     }
 
-    /// Refuses a hook or a publisher that would expose a password on this manager.
+    /// Refuses a hook or a publisher that would expose a password on this manager. Returns a warning.
     async fn refuse_exposed_passwords(
         &self,
         definition: &mut ClusterDefinition,
-    ) -> Result<(), ApiError> {
+    ) -> Result<Option<String>, ApiError> {
         let of_hooks = definition.hooks.iter().filter_map(|hook| {
             Some(format!("hook {}: {}", hook.name, self.handle.hosts()?.1.exposure(hook)?))
         });
@@ -78,8 +78,11 @@ impl<D: ManagerHandle> Service<D> {
             hooks.map(|it| &mut it.needs_loader).chain(publishers).collect();
         if needs.iter().any(|it| **it) && !self.has_format(23).await {
             needs.into_iter().for_each(|it| *it = false);
+            let warning = "an older manager is in the group, so the hooks keep password = \"argument\" and \
+                           the publishers keep allow_plain_text = true; apply the file again after the upgrade";
+            return Ok(Some(warning.into()));
         }
-        Ok(())
+        Ok(None)
     }
 
     pub(super) async fn cluster_apply(
@@ -95,7 +98,7 @@ impl<D: ManagerHandle> Service<D> {
             ApiError::invalid_argument(text)
         })?;
         let mut warnings = advice::on_definition(&definition);
-        self.refuse_exposed_passwords(&mut definition).await?;
+        warnings.extend(self.refuse_exposed_passwords(&mut definition).await?);
         let (name, group) = (definition.name.clone(), self.handle.group());
         let mut amendments = Vec::new();
         if let Some(cluster) = group.get(&name) {
