@@ -399,7 +399,7 @@ impl Planner<'_> {
         for vip in cluster.vips() {
             self.note(format!("stays: the VIP {}, until its host reboots; applications use it, so add it to that host's network configuration", vip.address));
         }
-        let accounts = if drops_accounts { "accounts in use" } else { "accounts" };
+        let accounts = if has_foreign { "accounts" } else { "accounts in use" };
         self.note(format!("stays: the replication {accounts}, GTIDs, the settings that flush each commit, and read_only on the replicas"));
     }
 }
