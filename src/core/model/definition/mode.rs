@@ -29,7 +29,7 @@ impl Mode {
 
     /// Whether commits wait for semi-sync acknowledgements. The stopped ackers then prove that the old primary cannot
     /// commit, and that no write is missing.
-    pub(crate) fn counts_acks(self) -> bool {
+    pub fn counts_acks(self) -> bool {
         self == Mode::Quorum
     }
 
