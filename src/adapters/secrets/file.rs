@@ -10,7 +10,7 @@ use super::{PublisherTls, SshSecrets};
 use crate::input::{self, Note, expand_home, nearest, toml::Lines};
 
 /// Every key of the file. `*` stands for the name of an account, a publisher, a cluster or a server.
-pub(crate) const KEYS: [(&str, Kind); 18] = [
+pub(crate) const KEYS: [(&str, Kind); 19] = [
     ("mysql.*.password", Kind::Text),
     ("smtp.*.password", Kind::Text),
     ("fence.*.password", Kind::Text),
