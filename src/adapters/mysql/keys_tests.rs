@@ -55,10 +55,10 @@ async fn listen(
 
 impl Stranger {
     async fn start(cluster: &str, has_tls: bool) -> Self {
-        crate::tls::use_ring();
         let made = rcgen::generate_simple_self_signed(["stranger".to_owned()]).unwrap();
         let private = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-        let config = ServerConfig::builder().with_no_client_auth();
+        let config = ServerConfig::builder_with_provider(crate::tls::provider().into());
+        let config = config.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
         let config = config.with_single_cert(vec![made.cert.der().clone()], private.into());
         let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
