@@ -43,7 +43,7 @@ pub(super) async fn run(node: Node, handle: Arc<Office>) {
     loop {
         let (group, leader) =
             (state.borrow_and_update().clone(), leadership.borrow_and_update().clone());
-        let passes = group.iter().filter(|_| leader.is_me);
+        let passes = group.iter().filter(|_| leader.is_me && group.is_supported());
         let due: BTreeSet<_> = passes
             .flat_map(|(name, it)| it.running_passes().map(|it| (name.clone(), it.id, leader.term)))
             .collect();
