@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use conclave::raft::{
+use conclave_raft::{
     Fatal,
     store::{self, engine::Kind},
     types,

@@ -18,13 +18,11 @@ use std::{
 };
 
 use clap::Parser;
-use conclave::{
-    binlog::{
-        Chain, Files, Need, SourcePoint, Wanted, from_position,
-        relay::{self, Found},
-        select, shares,
-    },
-    node::disk::Disk,
+use conclave::node::disk::Disk;
+use conclave_binlog::{
+    Chain, Files, Need, SourcePoint, Wanted, from_position,
+    relay::{self, Found},
+    select, shares,
 };
 use conclave_core::model::GtidSet;
 use serde_json::{Value, json};
@@ -146,7 +144,7 @@ async fn measure(dir: &Path, made: &Made) -> anyhow::Result<Vec<Value>> {
 /// Takes bytes and forgets them.
 struct Nowhere(u64);
 
-impl conclave::binlog::Sink for Nowhere {
+impl conclave_binlog::Sink for Nowhere {
     async fn write(&mut self, bytes: &[u8]) -> Result<(), String> {
         self.0 += bytes.len() as u64;
         Ok(())

@@ -15,6 +15,3 @@ pub mod node;
 pub mod run;
 pub mod tls;
 pub mod turnstile;
-
-pub use conclave_binlog as binlog;
-pub use conclave_raft as raft;

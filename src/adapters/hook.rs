@@ -52,10 +52,10 @@ use tokio::{
 use voice::Voice;
 
 use super::{
-    clock::SystemClock,
     mail::{Letter, Post},
     secrets::Secrets,
 };
+use crate::clock::SystemClock;
 
 /// Exit status of MHA's scripts: it did not work, and that holds nothing up.
 const GO_ON: i32 = 10;

@@ -23,8 +23,10 @@ use lettre::{
 use secrecy::{ExposeSecret, SecretString};
 use tokio::time::timeout;
 
-use super::clock::SystemClock;
-use crate::input::{quoted, visible};
+use crate::{
+    clock::SystemClock,
+    input::{quoted, visible},
+};
 
 /// Pause before a mail is tried again that was not taken for now.
 const AGAIN: Micros = Micros(1_000_000);

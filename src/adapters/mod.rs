@@ -16,7 +16,6 @@ use std::io::ErrorKind;
 
 use conclave_core::ports::Trouble;
 
-pub use crate::clock;
 pub mod hook;
 pub mod mail;
 pub mod mysql;

@@ -20,7 +20,7 @@ use super::{
     mysql::{MysqlPort, keys},
     secrets::Secrets,
 };
-use crate::{clock::SystemClock, contain::Unpoisoned, raft, tls::Keyring};
+use crate::{clock::SystemClock, contain::Unpoisoned, tls::Keyring};
 
 pub(crate) mod pb {
     tonic::include_proto!("conclave.witness.v1");
@@ -66,7 +66,8 @@ impl Lines {
         let (host, port) = address;
         let text =
             if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let endpoint = raft::endpoint(&text, self.keyring.as_ref().map(Keyring::client).as_ref());
+        let endpoint =
+            conclave_raft::endpoint(&text, self.keyring.as_ref().map(Keyring::client).as_ref());
         let client = WitnessClient::new(
             endpoint.map_err(|it| Status::internal(it.to_string()))?.connect_lazy(),
         );

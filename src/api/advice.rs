@@ -6,9 +6,9 @@ use conclave_core::{
     decide::View,
     model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection},
 };
+use conclave_raft::MemberNode;
 
 use super::{catalogue, handle::crowded_rack};
-use crate::raft::MemberNode;
 
 /// A rejection with its remedy.
 pub fn rejection(rejection: &Rejection) -> String {

@@ -10,7 +10,7 @@ use tonic::{
 };
 
 use super::pb::{HelloReply, HelloRequest, admin_client::AdminClient};
-use crate::{clock::utc, raft};
+use crate::clock::utc;
 
 /// How long a manager may take to accept a connection and say hello.
 const HELLO: Duration = Duration::from_secs(2);
@@ -51,7 +51,8 @@ pub async fn greet(
     tls: Option<&ClientTlsConfig>,
 ) -> Result<(AdminClient<Channel>, HelloReply), Unreachable> {
     let unreachable = |why: String| Unreachable { address: address.to_owned(), why };
-    let endpoint = raft::endpoint(address, tls).map_err(|error| unreachable(error.to_string()))?;
+    let endpoint =
+        conclave_raft::endpoint(address, tls).map_err(|error| unreachable(error.to_string()))?;
     let endpoint = endpoint.http2_max_header_list_size(HEADERS_MAX);
     let greet = async {
         let channel = endpoint.connect().await.map_err(|error| reason(&error, tls.is_some()))?;

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::{document::FORMAT, pb::ErrantRequest};
-use crate::adapters::{clock::SystemClock, mysql::MysqlPort};
+use crate::{adapters::mysql::MysqlPort, clock::SystemClock};
 
 /// Time for a probe, for reading the binary logs, and for committing the empty transactions.
 const PROBE: Duration = Duration::from_secs(2);

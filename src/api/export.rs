@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 
 use conclave_core::state::GroupState;
+use conclave_raft::MemberNode;
 use serde::{Deserialize, Serialize};
-
-use crate::raft::MemberNode;
 
 /// The file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

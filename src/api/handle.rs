@@ -22,7 +22,7 @@ use conclave_core::{
 use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Entries;
-use crate::{adapters::ssh::Trial, contain, raft};
+use crate::{adapters::ssh::Trial, contain};
 
 /// All that this manager knows at one moment.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct Snapshot {
     /// What decisions look at.
     pub view: View,
     /// The Raft group.
-    pub raft: raft::Status,
+    pub raft: conclave_raft::Status,
 }
 
 /// The running manager.
@@ -49,7 +49,7 @@ pub trait ManagerHandle: Send + Sync + 'static {
     }
 
     /// The Raft group alone, which costs less than a snapshot. Must not wait.
-    fn raft(&self) -> raft::Status {
+    fn raft(&self) -> conclave_raft::Status {
         self.snapshot().raft
     }
 
@@ -59,7 +59,7 @@ pub trait ManagerHandle: Send + Sync + 'static {
     }
 
     /// Who leads, as far as it knows. Must not wait.
-    fn leader(&self) -> Option<raft::Leader>;
+    fn leader(&self) -> Option<conclave_raft::Leader>;
 
     /// This manager's id.
     fn me(&self) -> u64;
@@ -204,7 +204,7 @@ pub trait ManagerHandle: Send + Sync + 'static {
     /// One sentence.
     fn init_group(
         &self,
-        members: BTreeMap<u64, raft::MemberNode>,
+        members: BTreeMap<u64, conclave_raft::MemberNode>,
     ) -> impl Future<Output = Result<String, String>> + Send;
 
     /// Changes who is a manager of the group, on the leader only, and returns the voters afterwards.
@@ -213,8 +213,10 @@ pub trait ManagerHandle: Send + Sync + 'static {
     /// Every reason against it, or what was left undone.
     fn change_group(
         &self,
-        change: raft::Change,
-    ) -> impl Future<Output = Result<BTreeMap<u64, raft::MemberNode>, raft::FormError>> + Send;
+        change: conclave_raft::Change,
+    ) -> impl Future<
+        Output = Result<BTreeMap<u64, conclave_raft::MemberNode>, conclave_raft::FormError>,
+    > + Send;
 }
 
 /// The sources of a manager's answer to a proxy.

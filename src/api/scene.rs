@@ -18,12 +18,10 @@ use conclave_core::{
     },
     state::{Command, GroupState, Planned, Reply},
 };
+use conclave_raft::{Follower, Leader, MemberNode, Role, Status};
 
 use super::handle::Snapshot;
-use crate::{
-    config,
-    raft::{Follower, Leader, MemberNode, Role, Status},
-};
+use crate::config;
 
 const TOO_FEW_STOPPED: &str = "only the receiver(s) of db2 were confirmed as stopped, which is too few to \
                                rule out the loss of committed writes";

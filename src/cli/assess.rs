@@ -8,10 +8,7 @@ use conclave_core::{
 };
 
 use super::waits::SERVER_ANSWER;
-use crate::{
-    adapters::{clock::SystemClock, mysql::MysqlPort},
-    config::mha::Found,
-};
+use crate::{adapters::mysql::MysqlPort, clock::SystemClock, config::mha::Found};
 
 /// The audits that need only SQL. A failed audit leaves its checks not known.
 pub(super) async fn audit(

@@ -7,7 +7,7 @@ use conclave_core::{
     ports::Clock,
 };
 
-use crate::adapters::{clock::SystemClock, mysql::CloneProgress};
+use crate::{adapters::mysql::CloneProgress, clock::SystemClock};
 
 const WIDTH: u64 = 30;
 

@@ -10,6 +10,7 @@ use conclave_core::model::{
     Layout, MailDefinition, MailTls, MhaHook, MhaScript, Millis, Mode, Policy, PolicyKey,
     PromotionRule, ServerDefinition, ServerName, SshTarget, Vip, WitnessDefinition,
 };
+use conclave_raft::COMMAND_MAX;
 use serde_json::Value;
 use toml_edit::{Item, Table};
 
@@ -18,10 +19,7 @@ use super::{
     reader::{self, Section},
     writer::{self, nest, sections, table, value},
 };
-use crate::{
-    input::{MAX_SERVERS, quoted},
-    raft::COMMAND_MAX,
-};
+use crate::input::{MAX_SERVERS, quoted};
 
 /// Explains the modes to a user whose file names none.
 pub const MODES: &str = "\

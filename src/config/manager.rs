@@ -13,15 +13,13 @@ use conclave_core::{
     model::{ClusterName, ManagerId, Millis},
     state::Role,
 };
+use conclave_raft::store::engine::Kind;
 
 use super::{
     ConfigError, Security, is_host_port, read,
     reader::{self, Section},
 };
-use crate::{
-    adapters::mysql::{ClusterTls, MysqlTls, SslMode, TlsSettings},
-    raft::store::engine::Kind,
-};
+use crate::adapters::mysql::{ClusterTls, MysqlTls, SslMode, TlsSettings};
 
 /// How the log is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -16,10 +16,12 @@ use conclave_core::{
 };
 use tokio::{process::Command, time::timeout};
 
-use crate::adapters::{
+use crate::{
+    adapters::{
+        mysql::{MysqlPort, MysqlSession, keys},
+        ssh::{is_down, key_on_this_host, script},
+    },
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlSession, keys},
-    ssh::{is_down, key_on_this_host, script},
 };
 
 /// Where mysqld is looked for if its address is not there, as when the cable is out.

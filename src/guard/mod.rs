@@ -40,7 +40,10 @@ use self::{
     group::Answer,
     memory::Memory,
 };
-use crate::adapters::{clock::SystemClock, mysql::MysqlPort, watchdog::Watchdog};
+use crate::{
+    adapters::{mysql::MysqlPort, watchdog::Watchdog},
+    clock::SystemClock,
+};
 
 /// Reads the password and the TLS files as they are now.
 pub type Connector = Arc<dyn Fn() -> Result<Arc<MysqlPort>, String> + Send + Sync>;

@@ -20,7 +20,7 @@ use super::{
     memory::Memory,
     said, sockets,
 };
-use crate::adapters::{clock::SystemClock, mysql::MysqlSession};
+use crate::{adapters::mysql::MysqlSession, clock::SystemClock};
 
 /// The pause between two rounds while the managers answer. It is shorter than the shortest lease.
 const CALM: Duration = Duration::from_secs(2);

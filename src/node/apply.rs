@@ -16,6 +16,9 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
+use conclave_binlog::{
+    Chain, Family, Fault, FileFault, Files, LogFile, Need, Selection, Sink, Span, head,
+};
 use mysql_async::{Conn, prelude::Queryable};
 use thiserror::Error;
 
@@ -24,9 +27,6 @@ use super::{
     login::Login,
     save,
     tool::{self, ToolError},
-};
-use crate::binlog::{
-    Chain, Family, Fault, FileFault, Files, LogFile, Need, Selection, Sink, Span, head,
 };
 
 /// The most of what a program complained of that is shown.

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
+use conclave_binlog::{
+    Chain, Family, FileFault, Selection, SourcePoint, head,
+    relay::{self, Found, Place},
+};
 use thiserror::Error;
 
 use super::{
     disk::{Disk, DiskError, NewFile},
     save,
-};
-use crate::binlog::{
-    Chain, Family, FileFault, Selection, SourcePoint, head,
-    relay::{self, Found, Place},
 };
 
 /// Why there is no difference to be had.

@@ -9,13 +9,12 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use conclave_durable::Draft;
-use thiserror::Error;
-
-use crate::binlog::{
+use conclave_binlog::{
     Chain, Files, LogFile, Need, Sink,
     index::{LARGEST_INDEX, Mismatch, log_name, reconcile},
 };
+use conclave_durable::Draft;
+use thiserror::Error;
 
 /// Why the logs are not to be had.
 #[derive(Debug, Error)]

@@ -18,6 +18,7 @@ use std::{
     time::Duration,
 };
 
+use conclave_binlog::index::log_name;
 use conclave_core::{model::Micros, ports::Clock};
 use mysql_async::{Conn, OptsBuilder, Row, prelude::Queryable};
 use thiserror::Error;
@@ -26,10 +27,7 @@ use super::{
     disk::{Disk, DiskError, io_error},
     login::Login,
 };
-use crate::{
-    adapters::{clock::SystemClock, mysql::MhaLock},
-    binlog::index::log_name,
-};
+use crate::{adapters::mysql::MhaLock, clock::SystemClock};
 
 /// Deadline of a connection and of each statement but the lock's.
 const SQL_LIMIT: Duration = Duration::from_secs(10);

@@ -3,14 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
+use conclave_binlog::{
+    Chain, FileFault, Files, MariaPosition, Selection, Sink, Wanted, from_position, index, select,
+    shares,
+};
 use conclave_core::model::GtidSet;
 use thiserror::Error;
 
 use super::disk::{Disk, DiskError, NewFile, find_dir, find_logs};
-use crate::binlog::{
-    Chain, FileFault, Files, MariaPosition, Selection, Sink, Wanted, from_position, index, select,
-    shares,
-};
 
 /// Where the share begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +157,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::binlog::{Checksum, Fault, Verify};
+    use conclave_binlog::{Checksum, Fault, Verify};
 
     /// The golden logs of one MySQL 9.7 under the names that it gave them, with an index.
     fn logs(dir: &Path) {

@@ -6,9 +6,8 @@ use std::{
     process::Command,
 };
 
+use conclave_binlog::Family;
 use thiserror::Error;
-
-use crate::binlog::Family;
 
 /// It is not there, or it is another family's.
 #[derive(Debug, Error)]

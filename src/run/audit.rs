@@ -13,7 +13,7 @@ use conclave_core::{
 };
 
 use super::probe::{State, Supervisor};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The leader of a small group keeps this many connections to each replica. The first step of a failover then finds one
 /// beside that of a running poll.

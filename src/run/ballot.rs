@@ -15,8 +15,10 @@ use std::{
 
 use conclave_core::{
     model::{Ballot, ClusterName, ManagerId, Micros, Nonce, ServerName},
+    observe::Question,
     ports::Clock,
 };
+use conclave_raft::Node;
 use pb::{
     BallotAnswers, Question as Asked, Questions, Trouble, TroubleTaken, Troubles,
     ballots_client::BallotsClient,
@@ -28,14 +30,8 @@ use tonic::{
     transport::{Channel, ClientTlsConfig},
 };
 
-use super::live::{Live, Question};
-use crate::{
-    adapters::clock::SystemClock,
-    api::handle::Pacing,
-    contain::Unpoisoned,
-    raft::{self, Node},
-    tls::Keyring,
-};
+use super::live::Live;
+use crate::{api::handle::Pacing, clock::SystemClock, contain::Unpoisoned, tls::Keyring};
 
 /// How long one answer is waited for. The next question is not kept waiting.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -162,7 +158,8 @@ impl Booths {
             return Some(client.clone());
         }
         let endpoint =
-            raft::endpoint(addr, self.node.tls().or_else(|| self.tls.clone()).as_ref()).ok()?;
+            conclave_raft::endpoint(addr, self.node.tls().or_else(|| self.tls.clone()).as_ref())
+                .ok()?;
         let client = BallotsClient::new(endpoint.connect_lazy());
         clients.insert(addr.to_owned(), client.clone());
         Some(client)

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use conclave_raft::Node;
 use futures::future::join_all;
 
 use super::ballot::Booths;
@@ -13,7 +14,6 @@ use crate::{
     api::handle::ManagerCertificate,
     clock::wall_s,
     contain::Unpoisoned,
-    raft::Node,
     tls::{Holder, Keyring, RENEW_MANAGER, WARNING_S, expiry_phrase},
 };
 

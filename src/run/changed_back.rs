@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use conclave_core::{decide::view::place, ports::Trouble, state::GroupState};
 
-use crate::adapters::{clock::SystemClock, mysql::MysqlPort};
+use crate::{adapters::mysql::MysqlPort, clock::SystemClock};
 
 const LOGIN: Duration = Duration::from_secs(3);
 

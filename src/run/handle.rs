@@ -10,28 +10,30 @@ use conclave_core::{
         view::place,
     },
     model::{ClusterName, Epoch, Mono, ProxyReport, Refusal, ServerName, Term},
+    observe::Frame,
     ports::{Clock, ProposeError, Trouble},
     state::{Command, GroupState, Reply, Word},
 };
+use conclave_raft::{Change, FormError, Leader, MemberNode, Node};
 use futures::{future::join_all, join};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::{
     certificates::Certificates,
     inspect::Inspector,
-    live::{self, Frame, Live},
+    live::{self, Live},
     logins::Logins,
     ports,
     takeover::Takeover,
 };
 use crate::{
-    adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
+    adapters::{hook::HookPort, mysql::MysqlPort, ssh::SshPort},
     api::{
         admission::{self, Entries},
         handle::{ManagerCertificate, ManagerHandle, Pacing, ProxyPort, Snapshot, Told, Tried},
     },
+    clock::SystemClock,
     config::manager::CUT_OFF,
-    raft::{Change, FormError, Leader, MemberNode, Node},
 };
 
 /// How long a dry run waits for the list of the primary's sessions, and for new votes and probes.
@@ -95,7 +97,7 @@ impl Office {
         Self { cut_off, ..self }
     }
 
-    fn frame(&self, raft: &crate::raft::Status) -> Frame {
+    fn frame(&self, raft: &conclave_raft::Status) -> Frame {
         live::frame(raft, self.group())
     }
 
@@ -127,7 +129,7 @@ impl ManagerHandle for Office {
         self.live.pacing(SystemClock.now())
     }
 
-    fn raft(&self) -> crate::raft::Status {
+    fn raft(&self) -> conclave_raft::Status {
         self.node.status()
     }
 

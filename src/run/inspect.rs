@@ -20,11 +20,13 @@ use super::{
     live::Live,
     probe::{State, Supervisor},
 };
-use crate::adapters::{
+use crate::{
+    adapters::{
+        mysql::MysqlPort,
+        names,
+        ssh::{Scope, SshPort},
+    },
     clock::SystemClock,
-    mysql::MysqlPort,
-    names,
-    ssh::{Scope, SshPort},
 };
 
 /// The oldest start of a fenced unit that counts as a request.

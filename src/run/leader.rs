@@ -10,11 +10,12 @@ use std::{
 use conclave_core::{
     decide::{self, Move, StepOrder, View, rules::failover::handover},
     model::{ClusterName, ManagerId, Micros, Mono, StepId, StepKind, StepOutcome, Term},
-    observe::change::{self, Due},
+    observe::{Frame, Question, change::Due},
     ports::{Clock, Mysql, Place, PortError, Ports, ProposeError},
     state::{Command, GroupState},
     step,
 };
+use conclave_raft::{Leadership, Node};
 use futures::future::join_all;
 use tokio::{
     sync::watch,
@@ -26,15 +27,11 @@ use super::{
     agenda::{Agenda, SOON},
     ballot::Booths,
     changes::changed,
-    live::{self, Frame, Live, Question},
+    live::{self, Live},
     ports::{self, World},
     rejected::Rejected,
 };
-use crate::{
-    adapters::{clock::SystemClock, ssh::turnstile::Wait},
-    contain,
-    raft::{Leadership, Node},
-};
+use crate::{adapters::ssh::turnstile::Wait, clock::SystemClock, contain};
 
 /// The most clusters in one tick.
 const BATCH: usize = 32;
@@ -237,7 +234,7 @@ impl Loop {
                 self.contained(name, |me| me.live.decided(&view, (cluster, seen), is_busy))
             });
             self.agenda.plan(name, due.unwrap_or(Due::Soon), now);
-            if change::is_reached_by_others(view.me, seen, now) {
+            if handover::is_reached_by_others(view.me, seen, now) {
                 self.out_of_reach.insert(name.clone());
             }
         }

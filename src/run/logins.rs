@@ -8,16 +8,14 @@ use conclave_core::{
     decide::view::place,
     ports::{Place, Trouble},
 };
+use conclave_raft::Node;
 use futures::{StreamExt, stream};
 
 use super::live::Live;
 use crate::{
-    adapters::{
-        clock::SystemClock,
-        ssh::{SshPort, Trial},
-    },
+    adapters::ssh::{SshPort, Trial},
+    clock::SystemClock,
     contain,
-    raft::Node,
 };
 
 /// The pause between two checks whether a login is due.

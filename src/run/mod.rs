@@ -53,6 +53,7 @@ use conclave_core::{
     model::{ManagerId, Micros},
     ports::{Clock, HookOrder, Place},
 };
+use conclave_raft::{Node, NodeOptions, Timings};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -62,7 +63,6 @@ use tokio::{
 
 use crate::{
     adapters::{
-        clock::SystemClock,
         hook::HookPort,
         mysql::MysqlPort,
         publisher::PublisherPort,
@@ -71,9 +71,9 @@ use crate::{
         witness::WitnessPort,
     },
     api::{self, service::Service},
+    clock::SystemClock,
     config::{ManagerConfig, Security},
     contain,
-    raft::{self, Node, NodeOptions, Timings},
     tls::Keyring,
 };
 
@@ -104,7 +104,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         Security::Insecure => None,
         Security::Tls(files) => Some(Keyring::open(files)?),
     };
-    let listener = raft::listen(config.listen)?;
+    let listener = conclave_raft::listen(config.listen)?;
     let http = config.http.as_ref().map(api::http::listen).transpose()?;
     // A manager inside another command leaves the signals to that command.
     let hangups = (!is_part).then(|| signal(SignalKind::hangup()));
@@ -119,7 +119,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
             election_max: config.raft.election_max,
             ..Timings::default()
         },
-        compaction: raft::Compaction::default(),
+        compaction: conclave_raft::Compaction::default(),
         tls: keyring.as_ref().map(Keyring::client),
     })
     .await?;
@@ -257,7 +257,7 @@ async fn pulse(live: live::Live, mut stop: watch::Receiver<bool>) {
     loop {
         beat();
         tokio::select! {
-            () = SystemClock.sleep(Micros(live::PULSE.0)) => {}
+            () = SystemClock.sleep(Micros(conclave_core::observe::PULSE.0)) => {}
             _ = stop.changed() => return,
         }
     }

@@ -15,10 +15,8 @@ use super::{
     probe::{State, Supervisor, target},
 };
 use crate::{
-    adapters::{
-        clock::SystemClock,
-        mysql::{PingOutcome, Pinger},
-    },
+    adapters::mysql::{PingOutcome, Pinger},
+    clock::SystemClock,
     grace,
 };
 

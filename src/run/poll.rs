@@ -10,9 +10,9 @@ use super::{
     live::Bell,
     probe::{State, Supervisor, target},
 };
-use crate::adapters::{
+use crate::{
+    adapters::mysql::{Poll, Sight},
     clock::SystemClock,
-    mysql::{Poll, Sight},
 };
 
 impl Supervisor {

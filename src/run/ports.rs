@@ -1,5 +1,6 @@
 //! The core's ports, bundled for the step runner.
 
+use conclave_raft::Node;
 use futures::future::BoxFuture;
 use std::sync::Arc;
 
@@ -22,10 +23,10 @@ use super::live::Live;
 use crate::adapters::mysql::MysqlSession;
 use crate::{
     adapters::{
-        clock::SystemClock, hook::HookPort, mysql::MysqlPort, publisher::PublisherPort,
-        ssh::SshPort, witness::WitnessPort,
+        hook::HookPort, mysql::MysqlPort, publisher::PublisherPort, ssh::SshPort,
+        witness::WitnessPort,
     },
-    raft::{self, Node},
+    clock::SystemClock,
 };
 
 /// The Raft log, as the step runner sees it.
@@ -83,15 +84,16 @@ async fn propose_with(
     match node.propose(command).await {
         Ok(Reply::Rejected { rejection }) => Err(ProposeError::Rejected(rejection)),
         Ok(reply) => Ok(reply),
-        Err(raft::ProposeError::NotLeader { .. }) => Err(ProposeError::NotLeader),
-        Err(raft::ProposeError::NoQuorum) => Err(ProposeError::NoQuorum),
-        Err(error @ raft::ProposeError::TooLarge { .. }) => {
+        Err(conclave_raft::ProposeError::NotLeader { .. }) => Err(ProposeError::NotLeader),
+        Err(conclave_raft::ProposeError::NoQuorum) => Err(ProposeError::NoQuorum),
+        Err(error @ conclave_raft::ProposeError::TooLarge { .. }) => {
             too_large(error.to_string());
             Err(Rejection::NotNow { why: error.to_string() }.into())
         }
-        Err(error @ (raft::ProposeError::Unknown { .. } | raft::ProposeError::Fatal { .. })) => {
-            Err(ProposeError::Unknown(error.to_string()))
-        }
+        Err(
+            error @ (conclave_raft::ProposeError::Unknown { .. }
+            | conclave_raft::ProposeError::Fatal { .. }),
+        ) => Err(ProposeError::Unknown(error.to_string())),
     }
 }
 

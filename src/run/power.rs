@@ -8,7 +8,7 @@ use conclave_core::{
 use tokio::sync::Semaphore;
 
 use super::probe::{State, Supervisor};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// Each check starts a Python interpreter, so only a few run at once.
 static TURNS: Semaphore = Semaphore::const_new(4);

@@ -22,6 +22,7 @@ use conclave_core::{
     ports::{Clock, Place, Trouble},
     state::{ClusterState, GroupState},
 };
+use conclave_raft::Node;
 use futures::{FutureExt, future::BoxFuture};
 use tokio::{
     sync::{OwnedMutexGuard, watch},
@@ -35,10 +36,10 @@ use super::{
     pace::Pace,
 };
 use crate::{
-    adapters::{clock::SystemClock, hook::HookPort, mysql::MysqlPort, ssh::SshPort},
+    adapters::{hook::HookPort, mysql::MysqlPort, ssh::SshPort},
+    clock::SystemClock,
     contain,
     grace::timeout,
-    raft::Node,
 };
 
 pub(super) type State = watch::Receiver<Arc<GroupState>>;

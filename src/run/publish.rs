@@ -12,13 +12,11 @@ use conclave_core::{
     ports::Clock,
     step,
 };
+use conclave_raft::Node;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::live::Live;
-use crate::{
-    adapters::{clock::SystemClock, publisher::PublisherPort},
-    raft::Node,
-};
+use crate::{adapters::publisher::PublisherPort, clock::SystemClock};
 
 /// How often a task looks for a new listing, and the shortest pause between two searches for new publishers.
 const PAUSE: Duration = Duration::from_millis(250);

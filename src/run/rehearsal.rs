@@ -8,9 +8,9 @@ use conclave_core::{
 };
 
 use super::probe::{State, Supervisor};
-use crate::adapters::{
+use crate::{
+    adapters::mysql::{Denials, Rehearsed},
     clock::SystemClock,
-    mysql::{Denials, Rehearsed},
 };
 
 /// So many new connections in a row must fail while the server answers over open ones.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use conclave_raft::Node;
 use tokio::signal::unix::Signal;
 
 use super::ballot::Booths;
@@ -10,7 +11,6 @@ use crate::{
         mysql::{MysqlPort, TlsSettings},
         secrets::Secrets,
     },
-    raft::Node,
     tls::Keyring,
 };
 

@@ -19,9 +19,9 @@ use super::{
     live::Bell,
     probe::{State, Supervisor, target},
 };
-use crate::adapters::{
+use crate::{
+    adapters::mysql::{Claim, MhaLock, Sentry},
     clock::SystemClock,
-    mysql::{Claim, MhaLock, Sentry},
 };
 
 impl Supervisor {

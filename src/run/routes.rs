@@ -9,7 +9,7 @@ use conclave_core::{
 };
 
 use super::probe::Supervisor;
-use crate::adapters::{clock::SystemClock, mysql::ChannelFiles};
+use crate::{adapters::mysql::ChannelFiles, clock::SystemClock};
 
 /// Each try starts several processes on a host, and a cluster of ten servers has 81 routes.
 static TURNS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(2);

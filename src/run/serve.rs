@@ -1,5 +1,6 @@
 //! Serves gRPC: Raft and votes for the other managers, and the service for operators.
 
+use conclave_raft::Node;
 use futures::{StreamExt, future::ready};
 use tokio::sync::watch;
 use tonic::{Request, service::interceptor::InterceptedService, transport::server::TcpIncoming};
@@ -7,7 +8,6 @@ use tonic::{Request, service::interceptor::InterceptedService, transport::server
 use super::{ballot::Booth, handle::Office, live::Live};
 use crate::{
     api::{grpc, operator, service::Service},
-    raft::{self, Node},
     tls::{Keyring, Listener},
 };
 
@@ -28,7 +28,7 @@ pub(super) async fn grpc(
         false => Ok(request),
     };
     let booth = Booth::with_keyring(node.clone(), live, keyring.clone());
-    let router = raft::server(None)?
+    let router = conclave_raft::server(None)?
         .add_service(InterceptedService::new(node.service(), only_managers.clone()))
         .add_service(InterceptedService::new(booth, only_managers))
         .add_service(grpc::serve(service, has_tls));

@@ -2,13 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use conclave_raft::Node;
+
 use super::live::Live;
-use crate::{
-    adapters::{
-        mysql::{MysqlPort, keys},
-        ssh::SshPort,
-    },
-    raft::Node,
+use crate::adapters::{
+    mysql::{MysqlPort, keys},
+    ssh::SshPort,
 };
 
 /// A new leader, or a group that has just been upgraded, records its keys within this time.

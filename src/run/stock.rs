@@ -19,11 +19,13 @@ use conclave_core::{
 use tokio::sync::watch;
 
 use super::live::Live;
-use crate::adapters::{
+use crate::{
+    adapters::{
+        hook::HookPort,
+        mysql::{MysqlPort, PasswordFault},
+        secrets::Secrets,
+    },
     clock::SystemClock,
-    hook::HookPort,
-    mysql::{MysqlPort, PasswordFault},
-    secrets::Secrets,
 };
 
 /// Pause between two looks at what there is.

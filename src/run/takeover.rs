@@ -22,11 +22,11 @@ use futures::{future::join_all, join};
 
 use crate::{
     adapters::{
-        clock::SystemClock,
         mysql::{MhaLock, MysqlPort},
         ssh::SshPort,
     },
     api::handle::Told,
+    clock::SystemClock,
 };
 
 /// How long a server or a host may take for each answer.

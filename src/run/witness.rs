@@ -14,7 +14,6 @@ use crate::{
     adapters::witness::{Lines, pb},
     api::operator,
     config::{Security, witness::WitnessConfig},
-    raft,
     tls::{Keyring, sha256},
 };
 
@@ -34,7 +33,7 @@ pub(crate) async fn witness(config: WitnessConfig) -> anyhow::Result<()> {
         listen(SignalKind::terminate())?,
         listen(SignalKind::interrupt())?,
     );
-    let calls = raft::listen(config.listen)?;
+    let calls = conclave_raft::listen(config.listen)?;
     let next = std::net::SocketAddr::new(config.listen.ip(), config.listen.port() + 1);
     let candidates =
         tokio::net::TcpListener::bind(next).await.with_context(|| format!("listen on {next}"))?;
@@ -47,7 +46,7 @@ pub(crate) async fn witness(config: WitnessConfig) -> anyhow::Result<()> {
     let service =
         pb::witness_server::WitnessServer::with_interceptor(Calls(witness.clone()), admit);
     let grpc = serve::router(
-        raft::server(None)?.add_service(service),
+        conclave_raft::server(None)?.add_service(service),
         calls,
         keyring.clone(),
         std::future::pending(),

@@ -13,7 +13,7 @@ use super::{
     live::Bell,
     probe::{State, Supervisor},
 };
-use crate::adapters::{clock::SystemClock, mysql::keys};
+use crate::{adapters::mysql::keys, clock::SystemClock};
 
 impl Supervisor {
     pub(super) async fn witness_polls(

@@ -16,11 +16,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use conclave::adapters::{
+use conclave::{
+    adapters::{
+        mysql::{MysqlPort, MysqlPortOptions, MysqlTls, PingOutcome, Pinger},
+        secrets::Secrets,
+        ssh::{SshPort, SshPortOptions},
+    },
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlPortOptions, MysqlTls, PingOutcome, Pinger},
-    secrets::Secrets,
-    ssh::{SshPort, SshPortOptions},
 };
 use conclave_core::{
     model::{

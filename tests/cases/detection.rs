@@ -4,10 +4,10 @@ use std::{sync::Arc, thread::sleep, time::Duration};
 
 use conclave::{
     adapters::{
-        clock::SystemClock,
         mysql::{MysqlPort, MysqlPortOptions, PingOutcome},
         secrets::Secrets,
     },
+    clock::SystemClock,
     config,
 };
 use conclave_core::{

@@ -11,13 +11,13 @@ use std::{
     time::Duration,
 };
 
-use conclave::raft::{
+use conclave_core::model::Actor;
+use conclave_lab::lossy::Disk;
+use conclave_raft::{
     Fatal, GroupId,
     store::{self, Ledger, Opened, engine::Kind},
     types::{Command, Entry, LogId, Vote},
 };
-use conclave_core::model::Actor;
-use conclave_lab::lossy::Disk;
 use futures::stream;
 use openraft::{
     EntryPayload, RaftLogReader, RaftSnapshotBuilder,

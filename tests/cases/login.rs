@@ -11,10 +11,12 @@ use std::{
     time::Duration,
 };
 
-use conclave::adapters::{
+use conclave::{
+    adapters::{
+        secrets::Secrets,
+        ssh::{SshPort, SshPortOptions, Trial},
+    },
     clock::SystemClock,
-    secrets::Secrets,
-    ssh::{SshPort, SshPortOptions, Trial},
 };
 use conclave_core::{
     model::{Epoch, Term, Token},

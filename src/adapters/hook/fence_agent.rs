@@ -9,7 +9,7 @@ use conclave_core::{
 use secrecy::ExposeSecret;
 
 use super::{End, HookPort, Run, Told, agent_tool, quoted, succeed};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The folder of the distributions' fence agents.
 const INSTALLED: &str = "/usr/sbin";

@@ -14,7 +14,7 @@ use super::{
     dialect::{Dialect, Link, Terms, adjust},
     fault::Fault,
 };
-use crate::adapters::{clock::SystemClock, names};
+use crate::{adapters::names, clock::SystemClock};
 
 /// How long a failover waits for the rotation of a binary log. A slower one goes on in the background.
 const ROTATION: Duration = Duration::from_millis(200);

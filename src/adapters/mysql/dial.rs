@@ -20,7 +20,7 @@ use tokio::{net::TcpStream, sync::watch, task::JoinHandle};
 
 use super::fault::Fault;
 use crate::{
-    adapters::clock::SystemClock,
+    clock::SystemClock,
     contain::{self, Unpoisoned},
     grace::timeout,
 };

@@ -24,10 +24,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{
-    adapters::{clock::SystemClock, names},
-    contain::Unpoisoned,
-};
+use crate::{adapters::names, clock::SystemClock, contain::Unpoisoned};
 
 /// The pause between two checks of one address.
 const PAUSE: Micros = Micros(1_000_000);

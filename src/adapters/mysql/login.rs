@@ -9,7 +9,7 @@ use conclave_core::{
 };
 
 use super::{dialect::receiver8, fault::Fault, wire::Wire};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The wait costs one more round trip, so it is used only if `START REPLICA` was answered within this time.
 pub(super) const NEAR: Micros = Micros(20_000);

@@ -102,8 +102,8 @@ use self::{
     tls::TlsTable,
     wire::{Target, Wire},
 };
-use super::{clock::SystemClock, secrets::Secrets};
-use crate::contain::Unpoisoned;
+use super::secrets::Secrets;
+use crate::{clock::SystemClock, contain::Unpoisoned};
 
 /// The replication channel over which a server executes what was rescued from a dead one's disk.
 pub(crate) const RESCUE_CHANNEL: &str = "conclave_rescue";

@@ -10,7 +10,7 @@ use super::{
     reply::Named,
     wire::{Wire, if_granted, optional},
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 const ASK_START: &str = "SELECT UNIX_TIMESTAMP() AS Value; SHOW GLOBAL STATUS LIKE 'Uptime'; SELECT UNIX_TIMESTAMP() AS Value";
 

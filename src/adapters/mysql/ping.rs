@@ -13,7 +13,7 @@ use super::{
     hangup::Hangup,
     wire::{Target, Wire},
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// After an answered `SELECT 1`, the protocol's ping stands for it this long.
 const BETWEEN_STATEMENTS: Micros = Micros(1_000_000);

@@ -14,7 +14,7 @@ use super::{
     reply::{Named, Odd, Plugins, Wide},
     wire::Wire,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The server's error for a variable it does not know.
 const UNKNOWN_VARIABLE: u16 = 1193;

@@ -24,7 +24,7 @@ use super::{
     reply::Named,
     wire::{Target, Wire, if_granted, optional},
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// Status warns this many days before a password expires.
 const NOTICE_DAYS: u64 = 7;

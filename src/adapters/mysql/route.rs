@@ -25,7 +25,7 @@ use super::{
     tls::Tls,
     wire::{Target, Wire},
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 fn unproved(why: impl ToString) -> RouteTrial {
     RouteTrial::Unproved(Unproved::Host(why.to_string()))

@@ -14,7 +14,7 @@ use super::{
     reply::Named,
     wire::Wire,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The passwords that an account is to accept.
 #[derive(Clone, Copy)]

@@ -29,7 +29,7 @@ use super::{
     standing_deadline, trail,
     wire::Wire,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// Bits of the epoch and of the term that a holder shows. Larger numbers are not shown at all.
 const BITS: u32 = 32;

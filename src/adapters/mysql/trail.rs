@@ -10,7 +10,7 @@ use super::{
     reply::Odd,
     wire::Wire,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The wanted transactions are searched in at most so many files, from the newest back. Files without a transaction do not
 /// count.

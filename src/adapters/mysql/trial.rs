@@ -19,7 +19,7 @@ use mysql_async::{DriverError, Error, Result};
 use tokio::time::timeout;
 
 use super::fault;
-use crate::{adapters::clock::SystemClock, contain::Unpoisoned};
+use crate::{clock::SystemClock, contain::Unpoisoned};
 
 /// How long a connection waits for the TLS handshake of another one, whose packets may have been lost.
 const PATIENCE: Duration = Duration::from_millis(300);

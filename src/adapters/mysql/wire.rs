@@ -27,12 +27,7 @@ use super::{
     tls::Tls,
     trial::{Transport, Trial},
 };
-use crate::{
-    adapters::{clock::SystemClock, names},
-    contain,
-    grace::timeout,
-    tls::server_key,
-};
+use crate::{adapters::names, clock::SystemClock, contain, grace::timeout, tls::server_key};
 
 /// Bound of the effort to end a statement whose answer nobody waits for any more.
 const KILL_LIMIT: Duration = Duration::from_secs(2);

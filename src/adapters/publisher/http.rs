@@ -27,7 +27,8 @@ use serde_json::Value;
 
 use super::{Call, Result, lock, pool::Pool};
 use crate::{
-    adapters::{clock::SystemClock, secrets::PublisherTls},
+    adapters::secrets::PublisherTls,
+    clock::SystemClock,
     input::{self, Limit},
 };
 

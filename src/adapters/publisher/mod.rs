@@ -35,8 +35,8 @@ use conclave_core::{
 };
 use secrecy::SecretString;
 
-use super::{clock::SystemClock, secrets::Secrets};
-use crate::contain::Unpoisoned;
+use super::secrets::Secrets;
+use crate::{clock::SystemClock, contain::Unpoisoned};
 
 type Result<T> = std::result::Result<T, PublishError>;
 

@@ -28,7 +28,7 @@ use self::{
     runtime::{Runtime, Tables},
 };
 use super::{Call, Result, lock, shared::Shared};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 const MEMORY: &str = "mysql_servers";
 const RUNTIME: &str = "runtime_mysql_servers";

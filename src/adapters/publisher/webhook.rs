@@ -31,7 +31,7 @@ use super::{
     http::{self, Answer, Ask},
     lock,
 };
-use crate::{adapters::clock::SystemClock, clock::wall_s};
+use crate::clock::{SystemClock, wall_s};
 
 /// Numbers the messages of this process. One term has one process as its leader, so the number orders the messages of
 /// a term.

@@ -17,7 +17,7 @@ use super::{
     session::{self, Exit},
     target,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The longest wait for a shell.
 const SHELL: Micros = Micros(10_000_000);

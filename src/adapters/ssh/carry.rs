@@ -17,6 +17,11 @@ use std::{
     time::Duration,
 };
 
+use conclave_binlog::{
+    Chain, Fault, FileFault, LogFile, Selection, SourcePoint, Span, Wanted, head, index,
+    relay::{self, Found},
+    relay_shares, select, select_from,
+};
 use conclave_core::{
     model::{Family, LogPiece, LogPoint, Micros, Obstacle, Rescue, SshTarget},
     ports::{NotBrought, PortError, RescueOrder},
@@ -29,11 +34,6 @@ use super::{
     reader::Reader,
     session, target,
     upload::{self, MAGIC, Upload},
-};
-use crate::binlog::{
-    Chain, Fault, FileFault, LogFile, Selection, SourcePoint, Span, Wanted, head, index,
-    relay::{self, Found},
-    relay_shares, select, select_from,
 };
 
 /// Pause between two reports of how much has come.

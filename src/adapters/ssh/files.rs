@@ -5,12 +5,11 @@ use std::{
     time::Duration,
 };
 
+use conclave_binlog::LogFile;
 use conclave_core::{
     model::Micros,
     ports::{PortError, RescueOrder, Trouble},
 };
-
-use crate::binlog::LogFile;
 
 /// Whether mysqld may run while its files are listed.
 #[derive(Clone, Copy)]

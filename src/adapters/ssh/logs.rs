@@ -14,6 +14,10 @@ mod locate;
 
 use std::time::Duration;
 
+use conclave_binlog::{
+    Chain, Fault, FileFault, LogFile, Previous, Selection, Wanted, head, index, select_from,
+    tail::{Question, pieces, torn},
+};
 use conclave_core::{
     model::{
         DiskLog, GtidSet, Known, LogPoint, Micros, Mono, SshTarget, Trail,
@@ -36,13 +40,7 @@ use super::{
     target,
     unit::FIND,
 };
-use crate::{
-    adapters::clock::SystemClock,
-    binlog::{
-        Chain, Fault, FileFault, LogFile, Previous, Selection, Wanted, head, index, select_from,
-        tail::{Question, pieces, torn},
-    },
-};
+use crate::clock::SystemClock;
 
 /// Longest list of files that is read.
 const LIST_BYTES: usize = 4 << 20;
@@ -332,8 +330,9 @@ impl SshPort {
         let (dir, chain) = find(&self.shared, place, Mysqld::Any, patience, &|_| {}).await?;
         let reader = self.shared.reader(place, (&dir, &chain.files), patience, &|_| {}).await?;
         let name = path.rsplit('/').next().unwrap_or_default();
-        let found =
-            async { crate::binlog::recovered::find(&reader, &chain, chain.index_of(name)?).await };
+        let found = async {
+            conclave_binlog::recovered::find(&reader, &chain, chain.index_of(name)?).await
+        };
         found.await.map_err(|fault| unreadable(&label, &fault))
     }
 
@@ -347,7 +346,7 @@ impl SshPort {
         let label = session::label(target(place)?);
         let (dir, chain) = find(&self.shared, place, Mysqld::Gone, patience, &|_| {}).await?;
         let reader = self.shared.reader(place, (&dir, &chain.files), patience, &|_| {}).await?;
-        let found = crate::binlog::cut::find(&reader, (&dir, &chain), known).await;
+        let found = conclave_binlog::cut::find(&reader, (&dir, &chain), known).await;
         Ok(match found.map_err(|fault| unreadable(&label, &fault))? {
             Ok(tail) => {
                 Ok((tail, self.log_marks(place, None, SystemClock.after(seconds(patience))).await?))

@@ -68,8 +68,9 @@ use self::{
     session::{Exit, KeyRing},
     standing::Slot,
 };
-use super::{clock::SystemClock, secrets::Secrets};
+use super::secrets::Secrets;
 use crate::{
+    clock::SystemClock,
     contain::Unpoisoned,
     input::quoted,
     turnstile::{BUSY, HOMES, Request, SUPERSEDED, TIMED_OUT, UNUSABLE},

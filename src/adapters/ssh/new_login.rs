@@ -8,7 +8,7 @@ use conclave_core::{
 };
 
 use super::SshPort;
-use crate::{adapters::clock::SystemClock, contain::Unpoisoned};
+use crate::{clock::SystemClock, contain::Unpoisoned};
 
 /// The pause after a login that has worked.
 const HOURLY: Micros = Micros(3_600_000_000);

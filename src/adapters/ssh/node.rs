@@ -1,6 +1,7 @@
 //! Where this program is installed on a dead server's host, a long log is gone through there: its bytes then travel once,
 //! while they are executed, and not once more before. Whatever goes wrong with that, the manager reads it itself.
 
+use conclave_binlog::tail::{PROTOCOL, Question, Said};
 use conclave_core::{
     model::{DiskLog, Micros, Rescue},
     ports::Place,
@@ -11,7 +12,6 @@ use tokio::{
 };
 
 use super::{Shared, files::seconds, session::Held, target};
-use crate::binlog::tail::{PROTOCOL, Question, Said};
 
 /// More than any host says, in bytes.
 const SAID: u64 = 16 << 20;

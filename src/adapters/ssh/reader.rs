@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use conclave_binlog::{Files, LogFile, Need};
 use conclave_core::{
     model::Micros,
     ports::{Place, PortError},
@@ -16,7 +17,6 @@ use tokio::{sync::Mutex, time::timeout};
 
 use super::script::{Script, script};
 use super::{Shared, files::seconds, session::Held, target};
-use crate::binlog::{Files, LogFile, Need};
 
 /// Answers each line of its input. If a file has become shorter, fewer bytes come, and nobody says so.
 const READER: Script = script!("read_ranges.sh");

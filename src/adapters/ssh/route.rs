@@ -20,7 +20,10 @@ use super::{
     shell::assign,
     target,
 };
-use crate::adapters::{clock::SystemClock, mysql::ChannelFiles, names};
+use crate::{
+    adapters::{mysql::ChannelFiles, names},
+    clock::SystemClock,
+};
 
 /// Runs as root, and becomes mysqld's user. A login script may print other lines than those with `route:`.
 const AS_MYSQLD: Script = script!("route_as_mysqld.sh");

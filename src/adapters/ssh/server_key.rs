@@ -22,7 +22,7 @@ use super::{
     shell::assign,
     target,
 };
-use crate::adapters::{clock::SystemClock, mysql::keys::Shown};
+use crate::{adapters::mysql::keys::Shown, clock::SystemClock};
 
 const LOGIN: Duration = Duration::from_secs(4);
 

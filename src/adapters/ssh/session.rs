@@ -29,7 +29,8 @@ use super::{
     user_config::{self, Destination, LocalUser},
 };
 use crate::{
-    adapters::{clock::SystemClock, names, secrets::Secrets, trouble_of_io},
+    adapters::{names, secrets::Secrets, trouble_of_io},
+    clock::SystemClock,
     contain::Unpoisoned,
     input::quoted,
 };

@@ -22,7 +22,7 @@ use super::{
     session::{self, Channel, Login},
     turnstile::{self, Wait},
 };
-use crate::{adapters::clock::SystemClock, contain::Unpoisoned};
+use crate::{clock::SystemClock, contain::Unpoisoned};
 
 /// A host that does not let us in for so long is not waited for: a fence is tried three times, and all
 /// of that within the time that an attempt has.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use conclave_binlog::Sink;
 use russh::ChannelMsg;
 use sha2::{Digest, Sha256};
 use tokio::{io::AsyncWriteExt, time::timeout};
@@ -12,7 +13,6 @@ use super::{
     files::Names,
     session::{Channel, Held},
 };
-use crate::binlog::Sink;
 
 /// What is brought is written and read back in pieces of so many bytes.
 const PIECE: u64 = 16 << 20;

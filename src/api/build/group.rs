@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use conclave_core::model::Micros;
+use conclave_raft::{MemberNode, Role, Status};
 
-use crate::{
-    api::{
-        document::{GroupDocument, Health, ManagerDocument},
-        handle::crowded_rack,
-        kind::ManagerRole,
-    },
-    raft::{MemberNode, Role, Status},
+use crate::api::{
+    document::{GroupDocument, Health, ManagerDocument},
+    handle::crowded_rack,
+    kind::ManagerRole,
 };
 
 /// A manager that the leader has not heard for longer is shown as silent.

@@ -16,6 +16,7 @@ use conclave_core::{
     ports::ProposeError,
     state::{Command, GroupState, Reply, Word},
 };
+use conclave_raft::{Change, FormError, Leader, MemberNode};
 use tokio::{
     net::TcpListener,
     sync::{mpsc, oneshot},
@@ -42,7 +43,6 @@ use crate::{
         scene::{Story, app1, looks},
     },
     cli,
-    raft::{Change, FormError, Leader, MemberNode},
     tls::{self, Tls, TlsFiles},
 };
 
@@ -307,7 +307,7 @@ async fn operators_certificate_is_no_managers() {
     tokio::spawn(router.serve_with_incoming(TcpIncoming::from(listener)));
     let hello = async |who: &str| {
         let tls = load(pair.dir.path(), who).client;
-        let channel = crate::raft::endpoint(&address, Some(&tls)).unwrap().connect_lazy();
+        let channel = conclave_raft::endpoint(&address, Some(&tls)).unwrap().connect_lazy();
         AdminClient::new(channel).hello(HelloRequest::default()).await
     };
     hello("m2").await.unwrap();

@@ -38,7 +38,6 @@ use crate::{
     },
     clock::wall_ms,
     contain::Unpoisoned,
-    raft,
 };
 
 type Labels = Vec<(&'static str, String)>;
@@ -378,7 +377,12 @@ impl Sheet {
             &[],
             has_leader,
         );
-        self.set("raft_is_leader", "1 on the leader", &[], raft.role == raft::Role::Leader);
+        self.set(
+            "raft_is_leader",
+            "1 on the leader",
+            &[],
+            raft.role == conclave_raft::Role::Leader,
+        );
         self.set("raft_term", "The Raft term", &[], raft.term as f64);
         self.set("raft_voters", "Managers with a vote", &[], raft.voters.len() as f64);
         self.set(

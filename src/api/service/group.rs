@@ -2,23 +2,22 @@
 
 use std::collections::BTreeMap;
 
+use conclave_raft::{Change, FormError, MemberNode};
+
 use super::{
     Service,
     call::Asker,
     document,
     error::{ApiError, ErrorKind},
 };
-use crate::{
-    api::{
-        advice,
-        export::Export,
-        handle::{ManagerHandle, Snapshot},
-        pb::{
-            Document, GroupChangeReply, GroupChangeRequest, GroupInitReply, GroupInitRequest,
-            GroupMember,
-        },
+use crate::api::{
+    advice,
+    export::Export,
+    handle::{ManagerHandle, Snapshot},
+    pb::{
+        Document, GroupChangeReply, GroupChangeRequest, GroupInitReply, GroupInitRequest,
+        GroupMember,
     },
-    raft::{Change, FormError, MemberNode},
 };
 
 impl<D: ManagerHandle> Service<D> {

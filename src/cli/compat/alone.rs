@@ -31,7 +31,6 @@ use super::{
 };
 use crate::{
     adapters::{
-        clock::SystemClock,
         secrets::Secrets,
         ssh::{SshPort, SshPortOptions},
     },
@@ -39,11 +38,12 @@ use crate::{
         ClusterApplyRequest, ClusterRequest, GroupInitRequest, GroupMember,
         admin_client::AdminClient,
     },
-    cli::waits::{QUICK_POLL, SERVER_ANSWER},
     cli::{
         Failure, Start,
         reach::{Managers, Reach, caller, ensure, tell},
+        waits::{QUICK_POLL, SERVER_ANSWER},
     },
+    clock::SystemClock,
     config::{
         ManagerConfig, Security,
         manager::{LogFormat, Part, RaftTimings},

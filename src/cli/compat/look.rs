@@ -24,7 +24,6 @@ use super::{host_keys, journal::Journal, site::Site};
 
 use crate::{
     adapters::{
-        clock::SystemClock,
         hook::{HookPort, Mail},
         mysql::{MysqlPort, MysqlPortOptions},
         secrets::Secrets,
@@ -34,10 +33,12 @@ use crate::{
         admission::{self, Entries},
         handle::Tried,
     },
-    cli::waits::SERVER_ANSWER,
-    cli::{Failure, assess},
-    config::mha::{self, Application, Choice, Found, Server, Translation},
-    config::writer::{self, table},
+    cli::{Failure, assess, waits::SERVER_ANSWER},
+    clock::SystemClock,
+    config::{
+        mha::{self, Application, Choice, Found, Server, Translation},
+        writer::{self, table},
+    },
 };
 
 /// What the servers say.

@@ -2,10 +2,10 @@
 
 use super::{faces::Faces, journal::Journal, look, options::Given, site::Site};
 use crate::{
-    adapters::{clock::SystemClock, mysql::MysqlPort},
+    adapters::mysql::MysqlPort,
     api::kind::Reason,
-    cli::Failure,
-    cli::waits::SERVER_ANSWER,
+    cli::{Failure, waits::SERVER_ANSWER},
+    clock::SystemClock,
 };
 use conclave_core::ports::Place;
 

@@ -13,11 +13,11 @@ use secrecy::SecretString;
 use super::address::Address;
 use crate::{
     adapters::{
-        clock::SystemClock,
         mysql::{MysqlPort, Neighbours},
         secrets::Secrets,
     },
     cli::waits::SERVER_ANSWER,
+    clock::SystemClock,
 };
 
 /// The managers' account.

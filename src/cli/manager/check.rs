@@ -11,16 +11,16 @@ use std::{
     sync::Arc,
 };
 
+use conclave_raft::{
+    Fatal,
+    store::{self, StoreError, engine::Kind, high_water::HighWaterFile},
+};
 use nix::unistd::geteuid;
 
 use crate::{
     adapters::{mysql::MysqlPort, secrets::Secrets, ssh},
     config::{ManagerConfig, Security},
     input,
-    raft::{
-        Fatal,
-        store::{self, StoreError, engine::Kind, high_water::HighWaterFile},
-    },
     tls::Keyring,
 };
 

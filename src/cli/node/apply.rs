@@ -7,15 +7,13 @@ use std::{
 };
 
 use clap::ValueEnum;
+use conclave_binlog::{SourcePoint, index::log_name};
 
 use super::{Done, Failure, login::LoginArgs};
 use crate::adapters::ssh::{command, script::script, shell};
-use crate::{
-    binlog::{SourcePoint, index::log_name},
-    node::{
-        apply::{Apply, ApplyError},
-        diff::{DiffError, Relay},
-    },
+use crate::node::{
+    apply::{Apply, ApplyError},
+    diff::{DiffError, Relay},
 };
 
 /// Applying failed.

@@ -3,13 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
+use conclave_binlog::MariaPosition;
 use conclave_core::model::GtidSet;
 
 use super::{Done, Failure};
-use crate::{
-    binlog::MariaPosition,
-    node::save::{self, Begin, Saved},
-};
+use crate::node::save::{self, Begin, Saved};
 
 /// Nothing is there to be saved.
 const NOTHING: u8 = 10;

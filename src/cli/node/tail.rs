@@ -5,14 +5,13 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
-use super::{Done, Failure};
-use crate::{
-    binlog::{
-        Files, Need,
-        tail::{PROTOCOL, Question, Said},
-    },
-    node::disk::Disk,
+use conclave_binlog::{
+    Files, Need,
+    tail::{PROTOCOL, Question, Said},
 };
+
+use super::{Done, Failure};
+use crate::node::disk::Disk;
 
 /// Bytes between two signs of life.
 const STRIDE: u64 = 1 << 20;

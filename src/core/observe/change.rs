@@ -1,7 +1,6 @@
 //! Tells which observations call for a decision, and when a cluster without such observations is due for one.
 
 use crate::decide::rules::failover::first_commit;
-pub use crate::decide::rules::failover::handover::is_reached_by_others;
 use crate::{
     decide::{CALM_ASK, ClusterView, view::WitnessProbe},
     model::{

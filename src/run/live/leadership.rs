@@ -8,12 +8,10 @@ use conclave_core::{
     ports::Clock,
     state::GroupState,
 };
+use conclave_raft::Status;
 
 use super::Live;
-use crate::{
-    clock::{SystemClock, wall_ms},
-    raft::Status,
-};
+use crate::clock::{SystemClock, wall_ms};
 
 /// The frame of a view at this moment.
 pub(in crate::run) fn frame(raft: &Status, group: Arc<GroupState>) -> Frame {

@@ -5,8 +5,6 @@ mod attention;
 mod clients;
 mod leadership;
 
-pub use conclave_core::observe::{Frame, PULSE, Question};
-
 pub(super) use self::attention::Bell;
 
 use std::{
@@ -22,7 +20,7 @@ use conclave_core::{
         Survey, Vip, process::Process,
     },
     observe::{
-        Observer, Pinged,
+        Frame, Observer, Pinged, Question,
         schedule::{
             Alarms, Load,
             durations::{RECOVERY_CHECK, RECOVERY_CHECK_AGAIN},
@@ -36,8 +34,9 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use self::attention::{Bells, Vote};
 pub(super) use self::leadership::frame;
 use crate::{
-    adapters::{clock::SystemClock, mysql::MhaLock},
+    adapters::mysql::MhaLock,
     api::handle::Pacing,
+    clock::SystemClock,
     contain::{self, Panic, Unpoisoned},
 };
 

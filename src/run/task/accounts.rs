@@ -10,7 +10,6 @@ use secrecy::{ExposeSecret, SecretString};
 use super::{Ended, PATIENCE, Worker, failure, pause_before};
 use crate::{
     adapters::{
-        clock::SystemClock,
         mysql::Passwords,
         secrets::{
             self,
@@ -21,7 +20,7 @@ use crate::{
         handle::ManagerHandle,
         service::{Asker, asker},
     },
-    clock::wall_ms,
+    clock::{SystemClock, wall_ms},
     tls::Rights,
 };
 

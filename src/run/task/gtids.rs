@@ -7,7 +7,7 @@ use conclave_core::{
 };
 
 use super::{Ended, PATIENCE, Worker, failure, pause_before};
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 impl Worker<'_> {
     pub(super) async fn commit_empty(&mut self, gtids: &GtidSet) -> Ended {

@@ -16,11 +16,11 @@ use conclave_core::{
 use super::handle::Office;
 use crate::{
     adapters::{
-        clock::SystemClock,
         mysql::{MysqlPort, MysqlSession},
         ssh::SshPort,
     },
     api::{handle::ManagerHandle, service::Service},
+    clock::SystemClock,
 };
 
 /// The longest run of a task. No repair of its server begins meanwhile.

@@ -20,6 +20,7 @@ use conclave_core::model::{
     ClusterName, ServerName,
     comparison::{Absence, PassStep},
 };
+use conclave_raft::Node;
 use tokio::{
     task::{AbortHandle, JoinSet},
     time::{Instant, sleep},
@@ -30,7 +31,6 @@ use super::handle::Office;
 use crate::{
     adapters::mysql::compare::{Trouble, TroubleKind},
     contain,
-    raft::Node,
 };
 
 const PAUSE: Duration = Duration::from_millis(250);

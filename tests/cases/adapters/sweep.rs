@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use conclave::adapters::{
+use conclave::{
+    adapters::mysql::{MysqlPort, MysqlPortOptions, MysqlTls, Rehearsed},
     clock::SystemClock,
-    mysql::{MysqlPort, MysqlPortOptions, MysqlTls, Rehearsed},
 };
 use conclave_core::ports::Place;
 use conclave_lab::MYSQL_PORT;

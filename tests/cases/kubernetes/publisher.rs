@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, fs, net::Ipv4Addr, path::PathBuf, sync::Arc};
 
 use conclave::{
-    adapters::{clock::SystemClock, publisher::PublisherPort, secrets::Secrets},
+    adapters::{publisher::PublisherPort, secrets::Secrets},
+    clock::SystemClock,
     config::cluster,
 };
 use conclave_core::{

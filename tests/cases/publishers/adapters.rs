@@ -3,7 +3,8 @@
 use std::{fs, future::Future, sync::Arc, time::Duration};
 
 use conclave::{
-    adapters::{clock::SystemClock, publisher::PublisherPort, secrets::Secrets},
+    adapters::{publisher::PublisherPort, secrets::Secrets},
+    clock::SystemClock,
     config::cluster,
 };
 use conclave_core::{

@@ -33,7 +33,7 @@ use super::{
     privilege::{self, Release},
     wire::Wire,
 };
-use crate::adapters::clock::SystemClock;
+use crate::clock::SystemClock;
 
 /// The time for an answer. The server itself ends each read of rows after 0.8 s.
 const ANSWER: Duration = Duration::from_secs(30);

@@ -3,9 +3,9 @@
 use std::{pin::pin, time::Duration};
 
 use super::{ANSWER, Reader, SESSION, Sample, Trouble, TroubleKind, kind_of, number};
-use crate::adapters::{
+use crate::{
+    adapters::mysql::{fault::Fault, wire::Wire},
     clock::SystemClock,
-    mysql::{fault::Fault, wire::Wire},
 };
 
 /// A longer statement would keep too many old row versions from being purged.

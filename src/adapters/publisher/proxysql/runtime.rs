@@ -17,9 +17,9 @@ use conclave_core::{
 use tokio::sync::Semaphore;
 
 use super::{Admin, COLUMNS, RUNTIME, Server};
-use crate::adapters::{
+use crate::{
+    adapters::publisher::{Result, lock},
     clock::SystemClock,
-    publisher::{Result, lock},
 };
 
 /// An older copy is not used.

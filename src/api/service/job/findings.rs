@@ -17,11 +17,12 @@ use conclave_core::{
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::{
-    adapters::{clock::SystemClock, mysql::MysqlPort},
+    adapters::mysql::MysqlPort,
     api::{
         handle::ManagerHandle,
         service::{Asker, Service},
     },
+    clock::SystemClock,
 };
 
 /// The longest wait for one answer.

@@ -15,14 +15,13 @@ use conclave_core::{
 
 use super::{ApiError, Asker, Service, document, route::PATIENCE};
 use crate::{
-    adapters::clock::SystemClock,
     api::{
         build,
         document::job::JobDocument,
         handle::ManagerHandle,
         pb::{Document, JobKind, JobRequest},
     },
-    clock::wall_ms,
+    clock::{SystemClock, wall_ms},
 };
 
 /// The routine that a request asks for. `None`: it asks for none, or its argument is malformed.
