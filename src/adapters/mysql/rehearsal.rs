@@ -119,8 +119,7 @@ impl MysqlPort {
             Err(fault) => return Ok(Rehearsed::Unread(fault.found())),
         };
         wire.close(deadline).await;
-        let mut out = Rehearsal::default();
-        out.privileges = privileges;
+        let mut out = Rehearsal { privileges, ..Rehearsal::default() };
         for (account, days) in days {
             let has_expired =
                 days.iter().all(|left| *left == Some(0)) && accounts.contains(account.as_str());
