@@ -96,7 +96,11 @@ fn older_release_is_named_until_all_managers_are_upgraded_and_the_group_then_fai
     group.kill("m3").unwrap();
     stand::wait("the warning", || warns(&group, "upgrade and start manager 3 now"));
     let refused = stand::say(&group, "client", &["pause", "app1"]);
-    assert!(!refused.status.success() && refused.stderr.contains("before 0.2.3"), "{refused:?}");
+    assert!(
+        !refused.status.success()
+            && String::from_utf8_lossy(&refused.stderr).contains("before 0.2.3"),
+        "{refused:?}"
+    );
 
     group.start_by("m3", crate::program()).unwrap();
     stand::wait("the newest format", || format(&group) == u64::from(GroupState::FORMAT));
