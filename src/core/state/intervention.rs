@@ -88,6 +88,7 @@ impl ClusterState {
             let member = self.member_mut(server)?;
             *member = Member {
                 uuid: Some(uuid),
+                tls_key: member.tls_key.take(),
                 standing: Standing::Former { vips_dropped: false },
                 left_out: member.left_out.take(),
                 drain_ends_ms: member.drain_ends_ms,

@@ -14,7 +14,7 @@ use crate::{
         tick,
     },
     fixture::*,
-    model::{Cause, GtidSet, Millis, Opening, Outcome, Refusal, ServerFacts},
+    model::{Cause, GtidSet, Millis, Opening, Outcome, Refusal, ServerFacts, ServerKey},
     state::{Command, GroupState, Member, Reply, Standing},
 };
 
@@ -173,6 +173,15 @@ fn new_identity_is_accepted_for_a_replica_only_and_never_twice_in_a_cluster() {
         (&group.cluster().members[&name(3)], group.cluster().primary_term().unwrap());
     assert!(member.uuid == Some(uuid(9)) && matches!(member.standing, Standing::Former { .. }));
     assert!(primary_term.ackers.contains(&name(3)));
+}
+
+#[test]
+fn server_with_an_accepted_identity_must_still_show_its_recorded_tls_key() {
+    let (mut group, key) = (Group::adopted(), Some(ServerKey::of([1; 32])));
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().tls_key.clone_from(&key);
+    let accept = Command::AcceptIdentity { cluster: "app1".into(), server: name(3), uuid: uuid(9) };
+    assert_eq!(group.apply(accept), Reply::Ok);
+    assert_eq!(group.cluster().members[&name(3)].tls_key, key);
 }
 
 fn with_filters(executed: &str, unlogged: &str) -> ServerFacts {
