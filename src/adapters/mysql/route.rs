@@ -88,6 +88,10 @@ impl MysqlPort {
     {
         let (has_tls, own_hosts) = self.own_session(peer, deadline).await?;
         let own = self.shared.tls(&peer.cluster);
+        // An earlier try may have met a new key. Only a check accepts it, and each refused handshake counts against the host.
+        if let Some(pin) = own.pin(&peer.server.host, peer.server.port) {
+            pin.settle(deadline).await.map_err(unproved)?;
+        }
         let log_in = |account, password, options| {
             let mut tls = own.clone();
             tls.options = options;
