@@ -84,10 +84,9 @@ fn guard_keeps_clients_off_an_isolated_primary_in_quorum_mode_and_releases_no_co
     let db1 = lab.host("db1").unwrap();
     let _guard = group.guard("db1", &["--lease", "10", "--state-dir", "/srv/guard"]).unwrap();
     let log = group.guard_log("db1");
-    let grants = || {
-        std::fs::read_to_string(&log).unwrap_or_default().matches("the lease is granted").count()
-    };
-    stand::wait("a lease", || grants() == 1);
+    stand::wait("a lease", || {
+        std::fs::read_to_string(&log).unwrap_or_default().contains("the lease is granted")
+    });
     let is_offline = || db1.sql_value("SELECT @@offline_mode").is_ok_and(|it| it == "1");
 
     // An outage of the managers alone stops nothing. It outlasts the guard's 10 s.
