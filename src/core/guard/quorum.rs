@@ -19,7 +19,7 @@ pub struct Dumps {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
     is_writable: bool,
-    /// `None`: the server is a replica, or its commits need no acknowledgement.
+    /// `None`: the server is a replica, or its commits can end without an acknowledgement.
     ackers: Option<Ackers>,
     /// Commits wait on a server without `offline_mode`. A `KILL` could answer OK to them.
     has_fragile_waits: bool,
@@ -31,10 +31,8 @@ impl Probe {
     pub fn of(facts: &ServerFacts, dumps: Dumps) -> Self {
         let is_writable = facts.is_writable();
         let semi_sync = facts.semi_sync.as_ref();
-        let waits = semi_sync.filter(|it| {
-            !facts.replica_is_running()
-                && (it.source_enabled && !it.has_fallen_back || !is_writable)
-        });
+        let waits =
+            semi_sync.filter(|it| !facts.replica_is_running() && (it.is_armed(1) || !is_writable));
         let ackers = waits.map(|it| Ackers {
             // An acker with an unknown account counts as live. A silent thread may serve a replica without semi-sync.
             live: it.clients.saturating_sub(dumps.silent).max(dumps.heard.min(it.clients)),
@@ -164,8 +162,15 @@ mod tests {
     const PRIMARY: Option<(Word, bool)> = Some((Word::Held, true));
 
     fn primary(change: impl FnOnce(&mut SemiSync)) -> ServerFacts {
-        let mut semi_sync =
-            SemiSync { source_enabled: true, clients: 2, acks: 1, ..SemiSync::default() };
+        let mut semi_sync = SemiSync {
+            source_enabled: true,
+            after_sync: true,
+            wait_no_replica: true,
+            timeout_ms: SemiSync::LONGEST_MS,
+            clients: 2,
+            acks: 1,
+            ..SemiSync::default()
+        };
         change(&mut semi_sync);
         ServerFacts {
             version: "8.4.0".into(),
@@ -208,6 +213,8 @@ mod tests {
         assert_eq!(act(None, primary(|it| it.clients = 0), Dumps::default()), close);
         assert_eq!(act(None, primary(|_| {}), Dumps::default()), None, "unknown accounts");
         assert_eq!(act(None, primary(|it| it.source_enabled = false), SILENT), None);
+        assert_eq!(act(None, primary(|it| it.timeout_ms = 10_000), SILENT), None);
+        assert_eq!(act(None, primary(|it| it.wait_no_replica = false), SILENT), None);
         let local_witness = Dumps { silent: 3, heard: 1 };
         assert_eq!(act(None, primary(|it| (it.clients, it.acks) = (4, 2)), local_witness), close);
         assert_eq!(act(None, primary(|it| it.clients = 1), local_witness), None);
