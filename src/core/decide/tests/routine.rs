@@ -57,6 +57,22 @@ fn lost_replica_stays_while_another_replica_logs_in_with_its_account() {
 }
 
 #[test]
+fn lost_replica_can_be_removed_once_its_guard_is_silent() {
+    let mut group = Group::adopted();
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().guard = Some(guard(false));
+    let plan = |silence| {
+        let mut view = view(&group, healthy().into_iter().take(2).chain([no_look(3)]));
+        link(facts_of(&mut view, 2)).account =
+            group.cluster().account_of(&name(2)).unwrap().clone();
+        seen(&mut view).progress_at = NOW.minus(Millis(silence));
+        let kind = Kind::Remove { server: name(3), anyway: true };
+        routine::plan(&view, &"app1".into(), (&kind, ann()), &Default::default()).map(drop)
+    };
+    assert!(plan(5_000).unwrap_err().concat().contains("the guard of db3 is running"));
+    assert_eq!(plan(30_000), Ok(()));
+}
+
+#[test]
 fn server_that_would_boot_writable_gets_read_only_before_its_clone() {
     use crate::model::{Boot, Discard, GtidSet, StepKind, routine::Item};
     let hardens = |boot| {

@@ -9,7 +9,7 @@ use crate::{
             newcomer::{self, Newcomer, Refusal},
             rejoin,
         },
-        server::{ackers, identity, member, traits},
+        server::{ackers, identity, lease, member, traits},
     },
     model::{
         Assumption, Boot, Copier, GtidSet, Millis, ServerDefinition, ServerFacts, ServerName,
@@ -239,13 +239,14 @@ impl Planner<'_> {
         }
         self.refusals.extend(unprotected.map(|why| format!("{} would have no automatic failover without {server}: {why}; add a server first, or pass --anyway", self.name)));
         self.refusals.extend(cluster.definition.without(server).mistakes());
+        let facts = case.facts(server).filter(|it| member::is_itself(cluster, server, it));
+        // The guard of a lost host stays on the record.
         self.refuse(
-            member.guard.is_some(),
+            member.guard.is_some() && (facts.is_some() || !lease::is_missed(case, server)),
             format!(
                 "the guard of {server} is running; stop and disable the unit conclave-guard there"
             ),
         );
-        let facts = case.facts(server).filter(|it| member::is_itself(cluster, server, it));
         self.refuse(
             facts.is_some_and(|it| !it.read_only),
             format!("{server} is writable; wait until the managers have made it read-only"),
