@@ -284,8 +284,10 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
     if !systemctl(config, "enable", "conclave")? {
         println!("start its manager now: conclave manager --config {}", config.display());
     }
-    if !config.with_file_name(guard::ENV).exists() {
-        systemctl(config, "enable", guard::UNIT)?;
+    if !config.with_file_name(guard::ENV).exists()
+        && let Err(failure) = systemctl(config, "enable", guard::UNIT)
+    {
+        println!("its guard did not start: {}", failure.text());
     }
     // A witness with an empty directory gets new copies from the managers.
     if pack.has_witness && !systemctl(config, "enable", witnesses::UNIT)? {
@@ -298,7 +300,8 @@ fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<
 /// Hooks are the operator's own work, and files elsewhere may serve other programs. Both stay.
 fn remove(config: &Path) -> Result<(), Failure> {
     let (pack, hooks) = (pack(config)?, load(config)?.hooks_dir);
-    systemctl(config, "disable", guard::UNIT)?;
+    // A host that was set up without the package may lack this unit.
+    systemctl(config, "disable", guard::UNIT).ok();
     systemctl(config, "disable", "conclave")?;
     if !processes("manager", config).is_empty() {
         return Err(Failure::refused(
