@@ -39,7 +39,7 @@ done
 
 cat <<END
 {"is_configured": $is_configured, "has_files": $has_files,
- "manager": "$(state_of conclave)", "witness": "$(state_of conclave-witness)",
+ "manager": "$(state_of conclave)", "witness": "$(state_of conclave-witness)", "guard": "$(state_of conclave-guard)",
  "stage": "$stage", "cluster": "$cluster", "key": "$key",
  "managers": [$(echo "$managers" | sed 's/[^ ][^ ]*/"&"/g; s/ /, /g')]}
 END

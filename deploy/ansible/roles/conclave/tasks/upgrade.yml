@@ -30,7 +30,7 @@
         name: "{{ item.value }}"
         state: restarted
       delegate_to: "{{ conclave_target }}"
-      loop: "{{ {'manager': 'conclave', 'witness': 'conclave-witness'} | dict2items }}"
+      loop: "{{ {'manager': 'conclave', 'witness': 'conclave-witness', 'guard': 'conclave-guard'} | dict2items }}"
       when: (conclave_resurvey.stdout | from_json)[item.key] == 'outdated'
 
     - name: Wait until the host is back in the group
