@@ -1,7 +1,7 @@
 ---
 - name: Report the upgrade that a real run would do on {{ conclave_target }}
   ansible.builtin.debug:
-    msg: "A real run restarts the manager and the witness on {{ conclave_target }} with {{ conclave_package | basename }}."
+    msg: "A real run restarts the manager, the witness and the guard on {{ conclave_target }} with {{ conclave_package | basename }}."
   changed_when: true
   when: ansible_check_mode
 
