@@ -425,12 +425,12 @@ fn write_to_a_proxy_changes_no_other_hostgroup_and_needs_tls_or_the_key() {
             "SELECT hostgroup_id, hostname, status, weight FROM {table} WHERE hostgroup_id > 20 ORDER BY 1, 2"
         ))
     };
-    let configured = others("mysql_servers");
+    let (configured, rebuilds) = (others("mysql_servers"), proxy.rebuilds());
     on_client(&lab, async {
         let (port, table) = (manager(&proxy, SECRET), table(&proxy));
         let strict = order(&table.replace("allow_plain_text = true", ""), 1, "192.0.2.1");
         assert!(compare(&port, &strict).await.error.unwrap().why.contains("without TLS"));
-        assert_eq!(proxy.rebuilds(), 0);
+        assert_eq!(proxy.rebuilds(), rebuilds);
 
         assert_eq!(fault(&port, &order(&table, 1, "192.0.2.1")).await, None);
         assert_eq!(proxy.writers(), ["192.0.2.1"]);
