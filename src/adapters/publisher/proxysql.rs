@@ -37,6 +37,9 @@ const DISK: &str = "disk.mysql_servers";
 /// The columns that the managers set. A new row copies every other column from an existing row.
 const COLUMNS: &str = "hostgroup_id, hostname, port, status, comment";
 
+/// A row's key as one text.
+const KEY: &str = "hostgroup_id || ' ' || hostname || ' ' || port";
+
 /// The values of [`COLUMNS`].
 type Server = (u32, String, u16, String, String);
 
@@ -142,12 +145,11 @@ pub(super) async fn write(
     if is_saved(listing) {
         // `SAVE MYSQL SERVERS TO DISK` would also save a person's unfinished changes to other hostgroups.
         let own = format!("hostgroup_id IN ({})", ids(groups));
-        let key = "hostgroup_id || ' ' || hostname || ' ' || port";
         admin
             .run(&format!("INSERT OR REPLACE INTO {DISK} SELECT * FROM main.{MEMORY} WHERE {own}"))
             .await?;
-        let kept = format!("SELECT {key} FROM main.{MEMORY} WHERE {own}");
-        admin.run(&format!("DELETE FROM {DISK} WHERE {own} AND {key} NOT IN ({kept})")).await?;
+        let kept = format!("SELECT {KEY} FROM main.{MEMORY} WHERE {own}");
+        admin.run(&format!("DELETE FROM {DISK} WHERE {own} AND {KEY} NOT IN ({kept})")).await?;
     }
     admin.keep();
     Ok(())

@@ -11,14 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_core::model::{Hostgroups, PublisherKind, Stamp};
 use mysql_async::{Row, from_value_opt};
 
-use super::{Admin, COLUMNS, Column, MEMORY, RUNTIME, Server, entries, literal, runtime};
+use super::{Admin, COLUMNS, Column, KEY, MEMORY, RUNTIME, Server, entries, literal, runtime};
 use crate::adapters::publisher::{Call, Result, http, lock};
 
 /// The values of [`COLUMNS`], and those of all other columns.
 type FullRow = (Server, Vec<String>);
 
-/// By hostgroup, host and port.
-type Table = BTreeMap<(u32, String, u16), FullRow>;
+/// Hostgroup, host and port.
+type Key = (u32, String, u16);
+
+type Table = BTreeMap<Key, FullRow>;
 
 /// Loads nothing if the runtime has the `wanted` rows already.
 pub(super) async fn load(
@@ -46,17 +48,18 @@ pub(super) async fn load(
     published.extend(marked.filter(|group| !shared.is_monitored(*group)));
     published.extend([groups.writer].into_iter().chain(groups.reader));
 
-    let mut changes = Vec::new();
+    let (mut during, mut after) = (Vec::new(), Vec::new());
     let keys: BTreeSet<_> = memory.keys().chain(live.keys()).collect();
     for key in keys.into_iter().filter(|key| !published.contains(&key.0)) {
         let own = memory.get(key);
         let kept = live.get(key).filter(|row| is_in_use(row)).map(|row| loadable(row, own));
         if kept.as_ref() != own.filter(|row| is_in_use(row)) {
-            changes.push(statement(&names, key, kept.as_ref()));
-            undo.push(statement(&names, key, own));
+            during.push((key.clone(), kept));
+            after.push((key.clone(), own.cloned()));
         }
     }
-    run_all(admin, &mut changes).await?;
+    *undo = statements(&names, &after);
+    run_all(admin, &mut statements(&names, &during)).await?;
     admin.run("LOAD MYSQL SERVERS TO RUNTIME").await?;
     run_all(admin, &mut undo).await
 }
@@ -91,34 +94,41 @@ fn is_in_use(row: &FullRow) -> bool {
     row.0.3 != "OFFLINE_HARD"
 }
 
-/// ProxySQL shuns a server for a while, but a load of that status would shun it for good.
+/// ProxySQL shuns a server for a while, but a load of that status would shun it for good. `mysql_servers` refuses
+/// ProxySQL 3's status `SHUNNED_AWS_BGD`.
 fn loadable(live: &FullRow, own: Option<&FullRow>) -> FullRow {
     let mut row = live.clone();
-    if row.0.3 == "SHUNNED" && own.is_none_or(|own| own.0.3 != "SHUNNED") {
+    if row.0.3.starts_with("SHUNNED") && own.is_none_or(|own| own.0.3 != row.0.3) {
         row.0.3 = "ONLINE".into();
     }
     row
 }
 
-/// The statement after which the table has this row, or no row with this key.
-fn statement(
-    names: &str,
-    (group, host, port): &(u32, String, u16),
-    row: Option<&FullRow>,
-) -> String {
-    let host = literal(host);
-    let Some(((.., status, comment), rest)) = row else {
-        return format!(
-            "DELETE FROM {MEMORY} WHERE hostgroup_id = {group} AND hostname = {host} AND port = {port}"
-        );
-    };
+/// The statements after which the table has these rows, and no row for a key without one. There are at most two,
+/// because a failover waits for them.
+fn statements(names: &str, rows: &[(Key, Option<FullRow>)]) -> Vec<String> {
     let value = |it: &String| if it.parse::<u64>().is_ok() { it.clone() } else { literal(it) };
-    let rest: String = rest.iter().map(|it| format!(", {}", value(it))).collect();
-    format!(
-        "INSERT OR REPLACE INTO {MEMORY} ({names}) VALUES ({group}, {host}, {port}, {}, {}{rest})",
-        literal(status),
-        literal(comment)
-    )
+    let (mut present, mut absent) = (Vec::new(), Vec::new());
+    for ((group, host, port), row) in rows {
+        let Some(((.., status, comment), rest)) = row else {
+            absent.push(literal(&format!("{group} {host} {port}")));
+            continue;
+        };
+        let [host, status, comment] = [host, status, comment].map(|it| literal(it));
+        let rest: String = rest.iter().map(|it| format!(", {}", value(it))).collect();
+        present.push(format!("({group}, {host}, {port}, {status}, {comment}{rest})"));
+    }
+    let mut all = Vec::new();
+    if !present.is_empty() {
+        all.push(format!(
+            "INSERT OR REPLACE INTO {MEMORY} ({names}) VALUES {}",
+            present.join(", ")
+        ));
+    }
+    if !absent.is_empty() {
+        all.push(format!("DELETE FROM {MEMORY} WHERE {KEY} IN ({})", absent.join(", ")));
+    }
+    all
 }
 
 /// Each statement leaves the list once it has run.
@@ -128,4 +138,33 @@ async fn run_all(admin: &mut Admin<'_>, statements: &mut Vec<String>) -> Result<
         statements.pop();
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(group: u32, status: &str) -> FullRow {
+        ((group, "a".into(), 3306, status.into(), String::new()), vec!["7".into()])
+    }
+
+    #[test]
+    fn any_number_of_rows_takes_two_statements() {
+        let change = |group: u32| -> (Key, Option<FullRow>) {
+            ((group, "a".into(), 3306), (group < 200).then(|| row(group, "ONLINE")))
+        };
+        let all = statements("names", &Vec::from_iter((0..400).map(change)));
+        assert_eq!(all.len(), 2);
+        assert!(all[0].ends_with(", (199, 'a', 3306, 'ONLINE', '', 7)"), "{}", all[0]);
+        assert!(all[1].ends_with(", '399 a 3306')"), "{}", all[1]);
+        assert!(statements("names", &[]).is_empty());
+    }
+
+    #[test]
+    fn only_a_configured_shunning_is_loaded() {
+        let (online, shunned) = (row(1, "ONLINE"), row(1, "SHUNNED"));
+        assert_eq!(loadable(&shunned, Some(&online)), online);
+        assert_eq!(loadable(&shunned, Some(&shunned)), shunned);
+        assert_eq!(loadable(&row(1, "SHUNNED_AWS_BGD"), None), online);
+    }
 }
