@@ -44,7 +44,10 @@ const BUILT_IN: [&str; 14] = [
 ];
 
 /// These programs keep the environment, and run the command that follows their options.
-const PREFIXES: [&str; 6] = ["env", "exec", "nice", "nohup", "stdbuf", "timeout"];
+const PREFIXES: [&str; 7] = ["command", "env", "exec", "nice", "nohup", "stdbuf", "timeout"];
+
+/// With these options, `env` removes the variables that a loader reads.
+const CLEARING: [&str; 3] = ["-", "-i", "--ignore-environment"];
 
 /// Linux limits one variable of the environment to 128 KiB, so a longer script cannot be changed.
 const LONGEST: usize = 100_000;
@@ -180,7 +183,7 @@ impl<'a> Planner<'a> {
         let values: Vec<_> = command.words.iter().map(|word| word.value(script.name)).collect();
         let is_prefix = |word: &str| {
             PREFIXES.contains(&base_name(word))
-                || word.starts_with('-')
+                || word.starts_with('-') && !CLEARING.contains(&word)
                 || word.trim_end_matches(['s', 'm']).parse::<f32>().is_ok()
                 || word.split_once('=').is_some_and(|(name, _)| !name.contains('/'))
         };
@@ -206,12 +209,15 @@ impl<'a> Planner<'a> {
             }));
         }
         let Some(file) = self.find(program) else {
+            // After a prefix, the word may be the value of an option.
+            let is_absolute = program.starts_with('/') && !Path::new(program).is_dir();
             if !script.is_imported {
-                // It may be a function from another file.
-                return Ok(None);
+                // It may be a function from another file, or a program of another host.
+                let is_function = start == 0 && !program.contains('/');
+                return (is_function || is_absolute).then_some(None).ok_or_else(unloadable);
             }
             // The shell reports a missing program. After another command, it may find one that is unknown here.
-            let is_missing = program != "eval" && (command.is_alone || program.starts_with('/'));
+            let is_missing = is_absolute || start == 0 && command.is_alone && program != "eval";
             return is_missing.then(|| Some((word.at, String::new()))).ok_or_else(unloadable);
         };
         let unloadable = || Unloadable(file.display().to_string());

@@ -97,6 +97,7 @@ fn command_lines_and_wrappers_pass_the_passwords_on_unseen() {
         "sh real.sh",
         "bash -e -o pipefail ./real.sh eth0",
         "A=1 timeout 60 env B=2 ./real.sh",
+        "command ./real.pl",
         "true && ./wrapper",
     ] {
         let text = dir.line(line);
@@ -118,6 +119,12 @@ fn other_program_is_named_also_behind_a_wrapper() {
     for (line, name) in [("./real.py", "real.py"), ("cat", "cat"), ("$X", "$X"), ("sh -c x", "sh")]
     {
         assert_eq!(named(of_text(&dir.line(line), PATH)).as_deref(), Some(name));
+    }
+    dir.write("real.pl", "#!/usr/bin/perl\n");
+    for line in ["env -i ./real.pl", "timeout -s KILL 9 ./real.pl", "env -C / ./real.pl"] {
+        assert!(of_text(&dir.line(line), PATH).is_err(), "{line}");
+        let wrapper = dir.write("wrapper", &format!("#!/bin/sh\n{}", dir.line(line)));
+        assert!(of_file(&wrapper, PATH).is_err(), "{line}");
     }
     let own_work = dir.write("own", "#!/bin/sh\nshow() {\n  cat \"$@\"\n}\nshow /dev/null\n");
     assert_eq!(named(of_file(&own_work, PATH)), None);
