@@ -137,7 +137,7 @@ impl<'a> Planner<'a> {
     fn rewrite(&mut self, script: &Context<'_>) -> Planned<Option<String>> {
         let commands = words::commands(script.text);
         let (mut edits, mut has_moved) = (Vec::new(), false);
-        for (at, command) in commands.iter().enumerate() {
+        for command in &commands {
             if command.words[0].text == "cd" && !(has_moved && command.is_alternative) {
                 let target = command.words.get(1).and_then(|word| word.value(script.name));
                 let target = target.map(|it| self.dir.join(it)).filter(|it| it.is_dir());
@@ -151,8 +151,7 @@ impl<'a> Planner<'a> {
             let is_wrapper = script.is_imported
                 || !script.text.contains("master_password")
                     && !script.text.contains("()")
-                    && !command.is_indented
-                    && (command.words[0].text == "exec" || at + 1 == commands.len());
+                    && !command.is_indented;
             match self.loader(command, script) {
                 Ok(None) => {}
                 Ok(Some(edit)) => {

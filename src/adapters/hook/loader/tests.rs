@@ -111,7 +111,8 @@ fn command_lines_and_wrappers_pass_the_passwords_on_unseen() {
 fn other_program_is_named_also_behind_a_wrapper() {
     let dir = Dir::new();
     let python = dir.write("real.py", "#!/usr/bin/env python3\n");
-    let wrapper = dir.write("wrapper", &format!("#!/bin/sh\n{} \"$@\"\n", python.display()));
+    let text = format!("#!/bin/sh\n{} \"$@\" | tee -a log\nexit $?\n", python.display());
+    let wrapper = dir.write("wrapper", &text);
     let named = |launch: Planned<Launch>| launch.err().map(|it| base_name(&it.0).to_owned());
     for file in [&python, &wrapper] {
         assert_eq!(named(of_file(file, PATH)).as_deref(), Some("real.py"));
