@@ -257,8 +257,9 @@ impl<'a> Planner<'a> {
         let text = str::from_utf8(text).ok().filter(|it| it.len() < LONGEST && depth < DEPTH);
         let text = text.unwrap_or_default();
         // A text under `eval` has no file.
-        let text = text.replace("${BASH_SOURCE[0]}", "${0}").replace("${BASH_SOURCE}", "${0}");
-        let text = &text.replace("$BASH_SOURCE", "${0}");
+        let text = text.replace("${BASH_SOURCE[0]", "${0").replace("${BASH_SOURCE%", "${0%");
+        let text = text.replace("${BASH_SOURCE#", "${0#").replace("${BASH_SOURCE:", "${0:");
+        let text = &text.replace("${BASH_SOURCE}", "${0}").replace("$BASH_SOURCE", "${0}");
         let is_imported = text.lines().nth(1).is_some_and(|it| it.ends_with("as MHA called it"));
         let dir = self.dir.clone();
         let changed = self.rewrite(&Context { name, text, is_imported, depth: depth + 1 });

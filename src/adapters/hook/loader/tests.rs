@@ -89,6 +89,9 @@ fn command_lines_and_wrappers_pass_the_passwords_on_unseen() {
     dir.write("real.pl", &format!("#!/usr/bin/perl\n{IN_PERL}"));
     dir.write("real.sh", &format!("#!/bin/sh\n{IN_SHELL}main \"$@\""));
     dir.write("wrapper", "#!/bin/bash\nexec \"$(dirname \"$0\")/real.pl\" \\\n  -v \"$@\" 3>&1\n");
+    dir.write("library", "");
+    let reads = ". \"${BASH_SOURCE%/*}/library\"\n. \"${BASH_SOURCE[0]%/*}/library\"";
+    dir.write("reader", &format!("#!/bin/bash -e\n{reads}\n./real.pl \"$@\"\n"));
     let path = format!("{}:{PATH}", dir.0.path().display());
     for line in [
         "./real.pl --vip='10.0.0.1 x'",
@@ -98,6 +101,7 @@ fn command_lines_and_wrappers_pass_the_passwords_on_unseen() {
         "bash -e -o pipefail ./real.sh eth0",
         "A=1 timeout 60 env B=2 ./real.sh",
         "command ./real.pl",
+        "./reader",
         "true && ./wrapper",
     ] {
         let text = dir.line(line);
