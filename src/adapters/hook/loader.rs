@@ -224,8 +224,8 @@ impl<'a> Planner<'a> {
         let Some(mut words) = interpreter(&text) else {
             // Conclave's program is its own loader, and the other two read no argument.
             let real = file.canonicalize().unwrap_or_default();
-            let is_known =
-                matches!(base_name(&real.to_string_lossy()), "conclave" | "true" | "false");
+            let is_known = base_name(program) == "masterha_secondary_check"
+                || matches!(base_name(&real.to_string_lossy()), "conclave" | "true" | "false");
             return is_known.then(|| Some((word.at, String::new()))).ok_or_else(unloadable);
         };
         let named: Vec<&str> = words.iter().flat_map(|it| it.split_whitespace()).collect();

@@ -131,6 +131,8 @@ fn other_program_is_named_also_behind_a_wrapper() {
         let wrapper = dir.write("wrapper", &format!("#!/bin/sh\n{}", dir.line(line)));
         assert!(of_file(&wrapper, PATH).is_err(), "{line}");
     }
+    dir.write("masterha_secondary_check", "\x7fELF\0");
+    assert_eq!(named(of_text(&dir.line("./masterha_secondary_check -s a"), PATH)), None);
     let own_work = dir.write("own", "#!/bin/sh\nshow() {\n  cat \"$@\"\n}\nshow /dev/null\n");
     assert_eq!(named(of_file(&own_work, PATH)), None);
 }
