@@ -97,6 +97,14 @@ fn settings_and_answers_become_a_cluster_file_that_reads_back() {
 }
 
 #[test]
+fn token_for_a_plain_consul_on_the_network_gets_a_note() {
+    for (address, is_noted) in [("192.0.2.9:8500", true), ("127.0.0.1:8500", false)] {
+        let (_, made) = import(&json!({ "ConsulAddress": address, "ConsulAclToken": "t" }), &[]);
+        assert_eq!(made.notes.iter().any(|it| it.contains("allow_plain_text")), is_noted);
+    }
+}
+
+#[test]
 fn automatic_failover_follows_the_cluster_filters() {
     for (filter, is_automatic) in [
         ("*", true),

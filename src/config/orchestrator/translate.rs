@@ -97,6 +97,13 @@ pub(crate) fn translate(
             kind: PublisherKind::Consul { key: key.trim_start_matches('/').into() },
             needs_tls: false,
         };
+        if settings.consul_token.is_some() && publisher.plain_address().is_some() {
+            notes.push(
+                "The managers refuse to send ConsulAclToken over http://. Set ConsulScheme to https and \
+                 import again, or set allow_plain_text = true in the cluster file's [[publisher]]."
+                    .into(),
+            );
+        }
         policy.publishers.push(publisher.allowing_plain_text(false));
     }
     let mut scripts = BTreeMap::new();
