@@ -40,7 +40,7 @@ struct Status {
     key: u32,
     /// The server of the present connection, or of the last one.
     last_server: Option<ServerName>,
-    /// `None`: the proxy cannot repeat the login.
+    /// `None`: a dry run cannot try the login.
     account: Option<Arc<Account>>,
     /// Why the candidate of a dry run would not take the session, and the time of that trial.
     refusal: Option<(Unmovable, Instant)>,

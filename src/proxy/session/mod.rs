@@ -272,7 +272,10 @@ impl Session<'_> {
 
     /// Lets a dry run try this session's login.
     fn note_login(&self) {
-        let credentials = self.credentials.copy(&self.state.known.database);
+        let credentials = self
+            .credentials
+            .copy(&self.state.known.database)
+            .filter(|_| !self.state.calls_at_login);
         let (since, writes_at_login) = (self.began, self.writes_at_login);
         self.entry.set_account(
             credentials

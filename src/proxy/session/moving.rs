@@ -205,7 +205,8 @@ impl Session<'_> {
         effects: &Effects,
         mut spare: Option<Backend>,
     ) -> Result<(), End> {
-        let (since, mut has_tried_next) = (Instant::now(), !self.is_established);
+        let (since, mut has_tried_next) =
+            (Instant::now(), !self.is_established || self.state.calls_at_login);
         let end = since + self.shared.settings.wait;
         while !self.is_served() {
             let route = self.routes.now(self.shared);

@@ -70,6 +70,8 @@ pub(super) struct State {
     pub(super) has_called: bool,
     /// The server runs `init_connect`, so the next connection may begin with user variables.
     has_init_connect: bool,
+    /// `init_connect` calls a stored program. Its definer may write despite `read_only`, so the proxy avoids a login on a candidate.
+    pub(super) calls_at_login: bool,
     /// Since the last capture, a stored program may have changed any state.
     has_run_unseen: bool,
     /// The server has also reported a change that no statement explains.
@@ -121,6 +123,7 @@ impl State {
         *self = Self {
             has_role,
             has_init_connect: self.has_init_connect,
+            calls_at_login: self.calls_at_login,
             unmovable: has_role
                 .then_some(Unmovable::Role)
                 .or(self.unmovable.filter(|it| *it == Unmovable::Login)),
@@ -150,7 +153,9 @@ impl State {
 
     /// Whether a capture may find state that keeps the session on its server.
     pub(super) fn may_prove_unmovable(&self) -> bool {
-        self.has_run_unseen || !self.is_captured && !self.known.user.is_empty()
+        self.has_run_unseen
+            || self.calls_at_login
+            || !self.is_captured && !self.known.user.is_empty()
     }
 
     pub(super) fn status(&self) -> u16 {
@@ -304,6 +309,7 @@ impl State {
         self.has_unexplained = self.has_run_unseen || unmovable != effects.unmovable;
         // Otherwise a switchover would read every session inside its hold.
         self.may_have_locked = effects.takes_lock;
+        self.calls_at_login = effects.calls || effects.calls_function;
         (self.has_init_connect, self.has_worked) = (true, false);
     }
 
@@ -477,6 +483,18 @@ mod tests {
             state.note_init_connect(&scan(sql.as_bytes(), true));
             assert_eq!(state.unmovable(), why);
             assert!(state.detach().is_err(), "{sql}");
+        }
+    }
+
+    #[test]
+    fn stored_program_in_init_connect_is_remembered_across_a_reset() {
+        for (sql, calls) in
+            [("CALL audit()", true), ("DO audit()", true), ("INSERT INTO t VALUES (NOW())", false)]
+        {
+            let mut state = after(&[]);
+            state.note_init_connect(&scan(sql.as_bytes(), true));
+            state.reset();
+            assert_eq!([state.calls_at_login, state.may_prove_unmovable()], [calls; 2], "{sql}");
         }
     }
 

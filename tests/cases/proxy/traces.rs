@@ -1,6 +1,6 @@
 //! The proxy's own queries leave nothing behind, and a dry run counts the sessions that the candidate would not take.
 
-use conclave_lab::{Lab, LabSpec};
+use conclave_lab::{Lab, LabSpec, mariadb};
 
 use super::{error, limits::mysql, server, session, session_of, value};
 use crate::cases::{
@@ -75,4 +75,26 @@ fn login_leaves_no_lock_and_a_session_moves_unless_the_dry_run_has_counted_it() 
     refused.iter_mut().chain(&mut limited[1..]).for_each(|it| drop(error(it, "DO 1")));
     // The dry runs have not locked the account.
     assert_eq!(mysql(&lab, &["-uchanged", "-pnew"], "SELECT 1"), "1");
+}
+
+#[test]
+#[ignore = "needs MariaDB: run it by hand"]
+fn dry_run_lets_no_procedure_of_init_connect_write_on_a_mariadb_candidate() {
+    let lab = mariadb::up_semi_sync(LabSpec::default()).unwrap();
+    let group = stand::group(&lab, &[]);
+    let _proxy = group.proxy(&[]).unwrap();
+    let [db1, db2] = ["db1", "db2"].map(|it| lab.host(it).unwrap());
+    db1.sql("CREATE PROCEDURE app.audit() INSERT INTO app.t (id) VALUES (UUID_SHORT())").unwrap();
+    for server in [&db1, &db2] {
+        server.sql("SET GLOBAL init_connect = 'CALL app.audit()'").unwrap();
+    }
+    let _audited = session(&lab, &[]);
+    let rows = || db2.sql_value("SELECT COUNT(*) FROM app.t").unwrap();
+    stand::wait("the login's row on the candidate", || rows() == "1");
+    stand::wait("the dry run to count the session", || {
+        let args = ["switchover", "app1", "--to", "db2", "--dry-run"];
+        let said = group.cli("client", &args).unwrap().stdout;
+        String::from_utf8_lossy(&said).contains("may close 1")
+    });
+    assert_eq!(rows(), "1");
 }
