@@ -25,7 +25,7 @@ const SLOW: Duration = Duration::from_millis(20);
 /// The counters from before a commit may be this old, and may take this long.
 const RECENT: Duration = Duration::from_secs(1);
 
-/// The proxy closes its connection after this time without a query.
+/// The proxy closes its connection after this time without a query, unless a slow statement still runs.
 const UNUSED: Duration = Duration::from_secs(2);
 
 const ASK: &str = "SHOW GLOBAL STATUS WHERE Variable_name IN \
@@ -54,6 +54,8 @@ struct Reading {
     backend: Option<Backend>,
     /// The server, the start of the query, and the result; `None`: the query has failed or is running.
     last: Option<(Listed, Instant, Option<Sample>)>,
+    /// Each slow statement has a copy. Waiting commits fill a server, which would then refuse a new connection.
+    waiting: Arc<()>,
 }
 
 /// The check of one command that may commit.
@@ -63,7 +65,7 @@ pub(crate) struct Watch<'a> {
     credentials: &'a Credentials,
     /// When the statement begins to count as slow; `None`: it is slow.
     pub(crate) due: Option<Instant>,
-    before: Option<Sample>,
+    before: Option<(Sample, Arc<()>)>,
 }
 
 impl<'a> Watch<'a> {
@@ -79,22 +81,25 @@ impl<'a> Watch<'a> {
     pub(crate) async fn begin(&mut self) {
         let recent = async {
             let mut reading = self.shared.commit_counts.0.lock().await;
-            match &reading.last {
+            let sample = match &reading.last {
                 Some((server, at, sample)) if server == self.server && at.elapsed() < RECENT => {
                     *sample
                 }
                 Some(_) | None => self.read(&mut reading).await.ok(),
-            }
+            };
+            sample.map(|it| (it, reading.waiting.clone()))
         };
-        let sample = timeout(RECENT, recent).await.ok().flatten();
-        (self.due, self.before) = (None, sample.filter(|it| it.is_semi_sync));
+        let found = timeout(RECENT, recent).await;
+        // A refused login is tried again. One that hangs is not, because it keeps its thread on the server.
+        self.due = matches!(found, Ok(None)).then(|| Instant::now() + RECENT);
+        self.before = found.ok().flatten().filter(|it| it.0.is_semi_sync);
     }
 
     /// Decides whether the client may get an OK packet that has just arrived.
     pub(crate) async fn check(&mut self) -> Result<(), Refusal> {
         let arrived = Instant::now();
         self.due = Some(arrived + SLOW);
-        let Some(before) = self.before.take() else { return Ok(()) };
+        let Some((before, _waiting)) = self.before.take() else { return Ok(()) };
         let after = async {
             let mut reading = self.shared.commit_counts.0.lock().await;
             match &reading.last {
@@ -159,7 +164,8 @@ async fn close_unused(reading: Arc<Mutex<Reading>>) {
         sleep(UNUSED).await;
         let mut reading = reading.lock().await;
         if reading.backend.is_none()
-            || reading.last.as_ref().is_none_or(|it| it.1.elapsed() >= UNUSED)
+            || Arc::strong_count(&reading.waiting) == 1
+                && reading.last.as_ref().is_none_or(|it| it.1.elapsed() >= UNUSED)
         {
             return reading.backend.take().into_iter().for_each(Backend::quit);
         }

@@ -92,8 +92,10 @@ fn kill_through_the_proxy_ends_a_statement_and_gives_no_waiting_commit_of_mariad
             assert_eq!(value(&mut killer, "SELECT COUNT(*) FROM t WHERE id = 1"), "0", "{kill}");
         }
         let hard = format!("EXECUTE IMMEDIATE 'KILL QUERY {own_id}'");
-        let lasted = format!("{waiting} AND TIME_MS > 300");
-        stand::wait("the commit to count as slow", || db1.sql_value(&lasted).unwrap() == "1");
+        let lasted = format!("{waiting} AND TIME_MS > 5000");
+        stand::wait("the commit to wait long", || db1.sql_value(&lasted).unwrap() == "1");
+        // The server now refuses new connections of the proxy, as a full one does.
+        db1.sql("SET sql_log_bin = 0; ALTER USER app ACCOUNT LOCK").unwrap();
         killer.sql(SOON, &hard).unwrap();
         let said = commit.join().unwrap();
         assert!(said.contains("a KILL may have ended the commit's wait"), "{said}");
