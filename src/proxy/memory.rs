@@ -23,8 +23,9 @@ const STEPS: (usize, usize) = (64 << 10, 4 << 20);
 /// A command leaves room for so many others of its size, up to this part of all memory.
 const SPARE: usize = 8;
 
-/// An ordinary login with its TLS handshake has fewer bytes. It needs no share, so large logins cannot keep it out.
-const SMALL_LOGIN: usize = 4 << 10;
+/// An ordinary login with its TLS handshake has fewer bytes, and so has an ordinary prepared statement. They need no share,
+/// so large ones cannot keep them out.
+pub(crate) const SMALL: usize = 4 << 10;
 
 /// The proxy keeps no more of a login's bytes than this, in so many buffers and copies.
 const KEPT_LOGIN: usize = 512 << 10;
@@ -44,11 +45,6 @@ impl Memory {
     /// An empty share.
     pub(crate) fn share(self: &Arc<Self>) -> Share {
         Share { memory: self.clone(), held: 0 }
-    }
-
-    /// Logins and the texts of prepared statements leave half of the memory to running commands.
-    pub(crate) fn is_half_free(&self) -> bool {
-        self.free.load(SeqCst) >= self.all / 2
     }
 }
 
@@ -77,6 +73,12 @@ impl Share {
             }
         }
         false
+    }
+
+    /// Grows to `size` for a login or for the text of a prepared statement. Those leave half of the memory to running commands.
+    pub(crate) fn keep(&mut self, size: usize) -> bool {
+        let half = self.memory.all / 2;
+        self.take(size.saturating_sub(self.held), half)
     }
 
     /// Takes the next part of a command of at most `size` bytes. The rest of the command must fit too, so the last command
@@ -133,8 +135,7 @@ impl<S> Metered<S> {
         let Some(share) = self.share.upgrade() else { return Ok(()) };
         self.received = KEPT_LOGIN.min(self.received + count);
         let mut share = share.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let (more, half) = (COPIES * self.received - share.held, share.memory.all / 2);
-        match self.received <= SMALL_LOGIN || share.take(more, half) {
+        match self.received <= SMALL || share.keep(COPIES * self.received) {
             true => Ok(()),
             false => Err(io::Error::other("--max-memory has no room for a large login")),
         }
@@ -232,7 +233,7 @@ mod tests {
         };
         let large: Vec<_> = (0..99).map_while(|_| log_in(128 << 10).ok()).collect();
         assert_eq!(large.len(), 4);
-        assert!(log_in(SMALL_LOGIN).is_ok() && memory.is_half_free());
+        assert!(log_in(SMALL).is_ok() && memory.free.load(SeqCst) == 2 * MIB);
         drop(large);
         assert!(log_in(128 << 10).is_ok());
     }

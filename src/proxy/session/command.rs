@@ -13,6 +13,7 @@ use super::{
 use crate::{
     backend::{Backend, Found},
     fault::{Fault, Refusal},
+    memory,
     protocol::{
         FULL_FRAME, Reader, command,
         handshake::{Login, MULTI_STATEMENTS, SESSION_TRACK},
@@ -197,7 +198,8 @@ impl Session<'_> {
         if let Some((server_id, parameters)) = outcome.prepared {
             let (sql, database) = (packet.split_off(1), self.state.known.database.clone());
             let effects = Arc::new(self.state.scan(&sql));
-            let has_room = self.memory.is_none() || self.shared.memory.is_half_free();
+            let mut share = self.memory.take().unwrap_or_else(|| self.shared.memory.share());
+            let has_room = sql.len() <= memory::SMALL || share.keep(sql.len());
             self.statements.insert(Statement {
                 sql: has_room.then_some(sql),
                 database,
@@ -205,7 +207,7 @@ impl Session<'_> {
                 effects,
                 parameters,
                 server_id: Some(server_id),
-                _memory: self.memory.take().filter(|_| has_room),
+                _memory: has_room.then_some(share),
                 ..Statement::default()
             });
         }

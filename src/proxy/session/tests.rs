@@ -54,6 +54,10 @@ async fn play(mut wire: Wire, value: &str, log: Log) -> Result<(), Fault> {
                 )
             )],
             _ if sql.ends_with("-- crash") => return Ok(()),
+            _ if sql.ends_with("-- prepare") => {
+                wire.send(&[0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]).await?;
+                continue;
+            }
             count if sql.starts_with("SELECT CAST") => {
                 [if sql.contains("init_connect") { "" } else { "0" }]
                     .into_iter()
@@ -220,6 +224,20 @@ async fn large_command_needs_memory_and_a_small_one_does_not() {
     let mut all = rig.0.memory.share();
     assert!(all.take(1 << 20, 0));
     assert_eq!([run(&mut client, "DO 1").await, run(&mut client, &large).await], [0, 1041]);
+}
+
+#[tokio::test]
+async fn texts_of_prepared_statements_take_half_of_the_memory_at_most() {
+    let rig = Rig::new();
+    rig.promote("1").await;
+    let (mut client, prepare) =
+        (rig.client().await, format!("\x16DO 1{}-- prepare", " ".repeat(20_000)));
+    for _ in 0..60 {
+        client.command(prepare.as_bytes()).await.unwrap();
+        assert_eq!(client.read(999).await.unwrap()[0], 0);
+    }
+    assert!(!rig.0.memory.share().take(600_000, 0));
+    assert!(rig.0.memory.share().take(500_000, 0));
 }
 
 #[tokio::test]
