@@ -25,6 +25,7 @@ pub(crate) enum Unmovable {
     Unlogged,
     RefusedLogin,
     RefusedHost,
+    RefusedSetting,
     NoRoom,
     Unreached,
 }
@@ -48,6 +49,7 @@ impl Unmovable {
             Self::Relayed => "a connection that is only relayed",
             Self::RefusedLogin => "a password, account or database that the candidate refuses",
             Self::RefusedHost => "a proxy whose host the candidate refuses",
+            Self::RefusedSetting => "a variable or role that the candidate refuses",
             Self::NoRoom => "no free connection on the candidate",
             Self::Unreached => "a login that has not reached the candidate",
         }

@@ -10,7 +10,12 @@ use conclave_core::model::{Listed, LoginTrial};
 use tokio::time::{Instant, timeout_at};
 
 use crate::{
-    fault::Fault, login::Credentials, protocol::error_code, route::Port, shared::Shared,
+    fault::Fault,
+    login::Credentials,
+    protocol::error_code,
+    route::Port,
+    session::{restore::restore, snapshot::Snapshot},
+    shared::Shared,
     sql::Unmovable,
 };
 
@@ -20,6 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// One session's login, with its present database.
 pub(crate) struct Account {
     pub(crate) credentials: Credentials,
+    pub(crate) names: Snapshot,
     /// When a server has accepted it.
     pub(crate) since: Instant,
     /// `init_connect` may write, and then fails on a replica.
@@ -40,7 +46,7 @@ pub(crate) async fn answer(shared: Arc<Shared>) {
     }
 }
 
-/// The sessions that the candidate would not take. One login stands for all with its password and its database.
+/// The sessions that the candidate would not take. One login stands for all with its password and its settings.
 pub(crate) async fn refusals(shared: &Shared, trial: &LoginTrial) -> HashMap<u32, Unmovable> {
     let end = Instant::now() + PATIENCE;
     let mut accounts = BTreeMap::<_, Vec<(u32, Arc<Account>)>>::new();
@@ -53,16 +59,15 @@ pub(crate) async fn refusals(shared: &Shared, trial: &LoginTrial) -> HashMap<u32
     for sessions in accounts.into_values() {
         // Repeated dry runs must not lock an account, so a wrong password is tried again only after a newer login.
         let round = format!("{:?}", sessions.iter().map(|it| it.1.since).max());
-        let (mut tried, mut own) = (BTreeMap::<Vec<u8>, Result<Room, Unmovable>>::new(), 0);
+        let (mut tried, mut own) = (BTreeMap::<Snapshot, Result<Room, Unmovable>>::new(), 0);
         for (id, account) in sessions {
-            let database = &account.credentials.login.database;
-            let mut result = tried.get(database).copied();
+            let mut result = tried.get(&account.names).copied();
             if result.is_none() && Instant::now() < end {
                 result =
                     timeout_at(end, log_in(shared, &trial.server, &account, &round)).await.ok();
             }
             let result = result.unwrap_or(Err(Unmovable::Unreached));
-            tried.insert(database.clone(), result);
+            tried.insert(account.names.clone(), result);
             match result {
                 Ok((all, of_account)) if taken < all && own < of_account => {
                     (taken, own) = (taken + 1, own + 1)
@@ -97,7 +102,18 @@ async fn log_in(
         "SHOW GLOBAL STATUS LIKE 'Threads_connected'",
     ];
     let replies = backend.both(queries.map(str::as_bytes), |_| ()).await;
+    let restored = match &replies {
+        Ok([Ok(_), Ok(_)]) => restore(&mut backend, &account.names).await,
+        Ok(_) | Err(_) => Ok(()),
+    };
     backend.quit();
+    if let Err(fault) = restored {
+        return Err(if fault.is_outage() {
+            Unmovable::Unreached
+        } else {
+            Unmovable::RefusedSetting
+        });
+    }
     match replies {
         Ok([Ok(limits), Ok(threads)]) => {
             let number = |text: &[u8]| String::from_utf8_lossy(text).parse::<u64>().unwrap_or(0);

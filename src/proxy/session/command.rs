@@ -99,7 +99,10 @@ impl Session<'_> {
         }
         let relayed = self.relay(&mut packet, (names_statement, id), &effects).await;
         self.note_lock();
-        if effects.uses_database || kind == command::INIT_DB {
+        if effects.uses_database
+            || effects.assigned.iter().any(|it| it != "autocommit")
+            || [command::INIT_DB, command::RESET_CONNECTION].contains(&kind)
+        {
             self.note_login();
         }
         let Err(fault) = relayed else {

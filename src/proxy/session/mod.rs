@@ -4,9 +4,9 @@ mod capture;
 mod command;
 mod moving;
 mod preparing;
-mod restore;
+pub(crate) mod restore;
 mod routes;
-mod snapshot;
+pub(crate) mod snapshot;
 mod state;
 pub(crate) mod statements;
 #[cfg(test)]
@@ -270,16 +270,18 @@ impl Session<'_> {
         Ok(packet)
     }
 
-    /// Lets a dry run try this session's login.
+    /// Lets a dry run try this session's login and its settings.
     fn note_login(&self) {
         let credentials = self
             .credentials
             .copy(&self.state.known.database)
             .filter(|_| !self.state.calls_at_login);
         let (since, writes_at_login) = (self.began, self.writes_at_login);
+        let names = self.state.known.names();
         self.entry.set_account(
-            credentials
-                .map(|credentials| Arc::new(Account { credentials, since, writes_at_login })),
+            credentials.map(|credentials| {
+                Arc::new(Account { credentials, names, since, writes_at_login })
+            }),
         );
     }
 

@@ -64,7 +64,7 @@ async fn read(backend: &mut Backend, names: &Snapshot) -> Result<Snapshot, Fault
 }
 
 /// Succeeds only once the server shows every wanted value.
-pub(super) async fn restore(backend: &mut Backend, wanted: &Snapshot) -> Result<(), Fault> {
+pub(crate) async fn restore(backend: &mut Backend, wanted: &Snapshot) -> Result<(), Fault> {
     let (mut round, mut status) = (0, 0);
     let sql = wanted.query("0", backend.has_old_names);
     let found = backend.run(command::QUERY, sql.as_bytes(), |ok| status = ok.status).await?;

@@ -42,7 +42,7 @@ const MOST_BYTES: usize = 1 << 20;
 /// The flag of an unsigned column.
 const UNSIGNED: u8 = 0x20;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Value {
     Unknown,
     Null,
@@ -84,8 +84,8 @@ impl Value {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Snapshot {
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Snapshot {
     pub(super) database: Vec<u8>,
     account: Vec<u8>,
     /// The result of `CURRENT_ROLE()`; empty: no role is active.
@@ -123,6 +123,22 @@ impl Snapshot {
     /// A system variable's value; empty: it is not known.
     pub(super) fn get(&self, name: &str) -> &[u8] {
         self.system.get(name).and_then(Value::comparable).unwrap_or_default()
+    }
+
+    /// The part that another server may refuse: the database, the roles, and names such as a time zone or an `sql_mode`.
+    pub(super) fn names(&self) -> Self {
+        let is_name = |it: &Value| {
+            it.comparable().is_some_and(|text| !text.first().is_some_and(u8::is_ascii_digit))
+        };
+        let system = self.system.iter().filter(|(_, it)| is_name(it));
+        Self {
+            database: self.database.clone(),
+            account: self.account.clone(),
+            roles: self.roles.clone(),
+            insert_id: 0,
+            system: system.map(|(name, it)| (name.clone(), it.clone())).collect(),
+            user: BTreeMap::new(),
+        }
     }
 
     pub(super) fn is_complete(&self) -> bool {

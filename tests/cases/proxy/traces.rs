@@ -53,12 +53,20 @@ fn login_leaves_no_lock_and_a_session_moves_unless_the_dry_run_has_counted_it() 
          SET DEFAULT ROLE NONE TO demoted",
     )
     .unwrap();
+    db1.sql(
+        "SET sql_log_bin = 0; INSERT INTO mysql.time_zone VALUES (9999, 'N'); \
+         INSERT INTO mysql.time_zone_name VALUES ('Only/Here', 9999); \
+         INSERT INTO mysql.time_zone_transition_type VALUES (9999, 0, 3600, 0, 'OH')",
+    )
+    .unwrap();
+    let mut zoned = session(&lab, &["SET time_zone = 'Only/Here'"]);
     let dry_run = || {
         let args = ["switchover", "app1", "--to", "db2", "--dry-run"];
         let said = String::from_utf8(group.cli("client", &args).unwrap().stdout).unwrap();
         said.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let counted = "closes 2 with a password, account or database that the candidate refuses, \
+                   1 with a variable or role that the candidate refuses, \
                    1 with no free connection on the candidate";
     stand::wait("the dry run to count the sessions", || dry_run().contains(counted));
     for said in [(); 3].map(|()| dry_run()) {
@@ -73,6 +81,7 @@ fn login_leaves_no_lock_and_a_session_moves_unless_the_dry_run_has_counted_it() 
     assert_eq!(value(&mut demoted, "SELECT CURRENT_ROLE()"), "`clerk`@`%`");
     assert_eq!(server(&mut limited[0]), "db2");
     refused.iter_mut().chain(&mut limited[1..]).for_each(|it| drop(error(it, "DO 1")));
+    error(&mut zoned, "DO 1");
     // The dry runs have not locked the account.
     assert_eq!(mysql(&lab, &["-uchanged", "-pnew"], "SELECT 1"), "1");
 }
