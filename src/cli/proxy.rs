@@ -27,8 +27,8 @@ use crate::{
 ///
 /// Run the proxy beside your applications, or on shared hosts. It needs no VIP and no SSH. In a
 /// switchover it lets transactions finish, holds new commands, and restores each session on the new
-/// primary. After a crash, idle sessions move, and busy sessions get an error at once. It never
-/// repeats a statement.
+/// primary. After a crash, only idle sessions that have used no table move, and all others get an
+/// error. It never repeats a statement.
 ///
 /// MySQL decides every login. The proxy keeps the clients' passwords in memory, to log in again.
 /// With --relay it sees no password, and moves no session.
@@ -81,7 +81,7 @@ pub struct Args {
     /// The longest time for which a login or a command waits for a server: 1 to 600
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=600))]
     wait: u64,
-    /// The memory for all commands above 32 KiB and all unfinished logins above 4 KiB [default: 256, or twice --max-packet if that is more]
+    /// The memory for all commands above 32 KiB, and all unfinished logins and prepared statements above 4 KiB [default: 256, or twice --max-packet if that is more]
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     max_memory: Option<u32>,
     /// A Unix socket for clients of the primary
