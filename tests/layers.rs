@@ -239,7 +239,7 @@ fn file_graph(folder: &str, own: &str) -> Graph {
 #[test]
 fn files_of_the_rules_and_of_the_command_line_form_no_cycle() {
     for (folder, own, (from, to)) in [
-        ("src/core/decide/rules", "decide/rules", ("server/witness/tasks", "server/ackers")),
+        ("src/core/decide/rules", "decide/rules", ("repair/tasks/witness", "server/ackers")),
         ("src/cli", "cli", ("fleet/backup", "members")),
     ] {
         let graph = file_graph(folder, own);

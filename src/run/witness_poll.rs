@@ -2,7 +2,7 @@
 
 use conclave_core::{
     decide::{
-        rules::server::witness::report::{candidates, executed_by_all},
+        rules::status::witness::{candidates, executed_by_all},
         view::{WitnessProbe, place},
     },
     model::{ClusterName, ServerName},

@@ -3,7 +3,7 @@
 use conclave_core::{
     decide::{
         View,
-        rules::server::witness::report::{self as witness, Report, Role},
+        rules::status::witness::{self as witness, Report, Role},
     },
     model::ClusterName,
 };

@@ -389,7 +389,7 @@ fn next_tasks(group: &Group, acks: u32, is_w3_up: bool) -> (Option<StepKind>, Op
         Some(StepKind::Arm { acks, .. }) => Some(acks),
         _ => None,
     };
-    (rules::server::witness::tasks::goal(case, &w(1)), of_primary)
+    (rules::repair::tasks::witness::goal(case, &w(1)), of_primary)
 }
 
 #[test]
@@ -444,8 +444,8 @@ fn with_encryption(group: &Group, value: Option<&str>) -> (Option<StepKind>, Vec
         (NOW, Setup { variables, ..Setup::default() })
     });
     let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
-    let problems = rules::server::witness::report::problems(case);
-    (rules::server::witness::tasks::goal(case, &w(1)), problems.iter().map(Problem::code).collect())
+    let problems = rules::status::witness::problems(case);
+    (rules::repair::tasks::witness::goal(case, &w(1)), problems.iter().map(Problem::code).collect())
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A simulated manager's probes of one witness. Production's observer gives the pause between two probes.
 
-use conclave_core::decide::{rules::server::witness::report::executed_by_all, view::WitnessProbe};
+use conclave_core::decide::{rules::status::witness::executed_by_all, view::WitnessProbe};
 
 use super::alarm::{Bell, Listener};
 use crate::{clock::Micros, world::Ctx};

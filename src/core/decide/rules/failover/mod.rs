@@ -27,3 +27,4 @@ pub mod stuck;
 pub mod switchover;
 pub mod tail;
 pub mod vip_failure;
+pub(crate) mod witness_order;

@@ -9,9 +9,7 @@ use crate::{
         case::Case,
         rules::{
             routing::listing,
-            server::{
-                chain, copy, errant, filter, no_log_updates, readiness, stopped, traits, witness,
-            },
+            server::{chain, copy, errant, filter, no_log_updates, readiness, stopped, traits},
         },
         view::{ClusterView, LastWrites, Move, StepOptions, StepOrder, place},
     },
@@ -199,8 +197,8 @@ fn step_options(case: Case<'_>, step: &StepRecord) -> StepOptions {
             .iter()
             .map(|(name, it)| (name.clone(), it.definition.clone()))
             .collect(),
-        command: witness::order::command(case, step).map(Box::new),
-        holder: witness::order::holder(case, step),
+        command: super::witness_order::command(case, step).map(Box::new),
+        holder: super::witness_order::holder(case, step),
         applier_ids: moved_acker.map(|it| it.conditions.applier_ids.clone()).unwrap_or_default(),
         has_nontransactional_tables: tables(&step.target).is_some_and(|it| !it.is_empty()),
         is_donor_errant: step.goal.donor().is_some_and(|donor| would_replay_rows(case, donor)),

@@ -520,3 +520,17 @@ pub(crate) fn is_needed_by_own_semi_sync(case: Case<'_>, server: &ServerName) ->
                 && it.clients <= it.acks
         })
 }
+
+/// The number of acknowledgements that commits wait for, by the record or by the primary's own settings.
+pub(crate) fn waited_for(case: Case<'_>, primary: &ServerFacts) -> usize {
+    let real = primary.semi_sync.as_ref().filter(|it| it.source_enabled).map_or(0, |it| it.acks);
+    case.cluster.primary_term().map_or(0, |primary_term| needed(case, primary_term)).max(real)
+        as usize
+}
+
+/// Whether this witness would acknowledge alone if it were admitted now.
+pub(crate) fn would_acknowledge_alone(case: Case<'_>, name: &ServerName) -> bool {
+    let is_raised = witness::beside::set_acks(case) > 1
+        && case.cluster.primary_term().is_some_and(|it| needed(case, it) > 1);
+    !is_raised && witness::beside::postponed(case).any(|it| it == *name)
+}

@@ -11,7 +11,7 @@ use crate::{
     model::{
         Account, Applier, Audit, Blockage, Blocker, ClusterDefinition, Family, GtidSet, HostFault,
         LoginFault, Micros, Mode, Mono, Password, Receiver, Rehearsal, RouteTrial,
-        ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence,
+        ServerDefinition, ServerFacts, ServerName, StallPolicy, StepEvidence, StepKind,
     },
     state::{ClusterState, Standing},
 };
@@ -497,4 +497,16 @@ pub fn is_like(text: &str, pattern: &str) -> bool {
                 && is_like(&rest(text), &rest(pattern))
         }
     }
+}
+
+/// Whether the last audit of the primary has found no account for the witness, and no step has created it since.
+pub(crate) fn lacks_witness_account(case: Case<'_>, name: &ServerName) -> bool {
+    let Case { cluster, seen, .. } = case;
+    cluster.primary().zip(cluster.account_of(name)).is_some_and(|(primary, user)| {
+        let goal = cluster.repairs.get(primary).map(|it| &it.goal);
+        let is_pending =
+            matches!(goal, Some(StepKind::MakeAccount { account, .. }) if account == user);
+        accounts_of(seen, primary, user).is_some_and(|it| it.is_empty())
+            && (is_pending || is_current(seen, primary, (user, LoginFault::NoAccount)))
+    })
 }

@@ -10,3 +10,4 @@ pub mod preflight;
 pub mod problem;
 pub mod protection;
 pub mod remedy;
+pub mod witness;

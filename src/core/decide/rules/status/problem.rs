@@ -86,7 +86,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
         out.extend(of_readiness(case, server));
     }
     out.extend(of_copies(cluster, seen));
-    out.extend(crate::decide::rules::server::witness::report::problems(case));
+    out.extend(super::witness::problems(case));
     out.extend(crate::decide::rules::routing::vip::problems(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));

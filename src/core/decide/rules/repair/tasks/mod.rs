@@ -7,6 +7,7 @@ mod primary;
 mod replica;
 mod returning;
 mod server;
+pub(crate) mod witness;
 
 pub use self::{
     discover::{adoption, adoption_of_lost, discover},
@@ -27,9 +28,7 @@ use crate::{
             detection::verdict,
             failover::order,
             repair::heal,
-            server::{
-                ackers, aside, crash, doubt, harden, identity, lease, next::Next, owner, witness,
-            },
+            server::{ackers, aside, crash, doubt, harden, identity, lease, next::Next, owner},
         },
         view::Move,
     },
@@ -195,7 +194,7 @@ fn witness_repair(case: Case<'_>, witness: &ServerName, term: Term) -> Option<Mo
     if seen.running.keys().any(is_busy) {
         return None;
     }
-    match (present, witness::tasks::goal(case, witness)) {
+    match (present, witness::goal(case, witness)) {
         (Some(step), Some(goal)) if step.goal == goal => order::due(
             case,
             step,

@@ -155,6 +155,5 @@ fn is_left_closed(cluster: &ClusterState, seen: &ClusterView) -> bool {
 
 /// The task that a writable primary needs because of its replicas' or its witnesses' acknowledgements.
 pub fn for_ackers(case: Case<'_>, facts: &ServerFacts) -> Option<StepKind> {
-    ackers::goal(case, facts)
-        .or_else(|| crate::decide::rules::server::witness::tasks::lock_out(case, facts))
+    ackers::goal(case, facts).or_else(|| super::witness::lock_out(case, facts))
 }

@@ -119,8 +119,9 @@ pub(super) fn way_back(subject: Subject<'_>) -> Option<Need> {
 pub(super) fn witness_accounts(subject: Subject<'_>) -> Option<Need> {
     let case = subject.member().filter(|it| it.is_primary())?.case?;
     let mut witnesses = subject.definition.policy.witnesses.iter();
-    let witness = witnesses
-        .find(|it| crate::decide::rules::server::witness::tasks::lacks_account(case, &it.name))?;
+    let witness = witnesses.find(|it| {
+        crate::decide::rules::server::readiness::lacks_witness_account(case, &it.name)
+    })?;
     let account = witness.replication_account.clone();
     let what = format!("the replication account {account} for witness {}", witness.name);
     Some(Need::new(what, Remedy::WitnessAccount { account }))

@@ -4,10 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    super::{ackers, hosts},
-    copy, is_paired,
-};
+use super::{super::hosts, copy, is_paired};
 use crate::{
     decide::case::Case,
     model::{LastAckerPolicy, ServerName, WitnessDuty},
@@ -28,7 +25,7 @@ pub(crate) fn of(case: Case<'_>, server: &ServerName) -> BTreeSet<ServerName> {
 }
 
 /// The acknowledgements that the primary's own settings ask for.
-fn set_acks(case: Case<'_>) -> u32 {
+pub(crate) fn set_acks(case: Case<'_>) -> u32 {
     let primary = case.cluster.primary().and_then(|it| case.facts(it));
     let semi_sync = primary.and_then(|it| it.semi_sync.as_ref());
     semi_sync.filter(|it| it.source_enabled).map_or(0, |it| it.acks)
@@ -39,20 +36,13 @@ fn is_admitted(case: Case<'_>, name: &ServerName) -> bool {
 }
 
 /// The witnesses on the primary's host whose admission needs a second acknowledgement first.
-fn postponed(case: Case<'_>) -> impl Iterator<Item = ServerName> {
+pub(crate) fn postponed(case: Case<'_>) -> impl Iterator<Item = ServerName> {
     let primary_term = case
         .cluster
         .primary_term()
         .filter(|it| it.acks == 1 || it.acks == 0 && set_acks(case) == 1);
     let names = primary_term.map(|it| of(case, &it.primary)).unwrap_or_default();
     names.into_iter().filter(move |it| !is_admitted(case, it))
-}
-
-/// Whether this witness would acknowledge alone if it were admitted now.
-pub(super) fn must_wait(case: Case<'_>, name: &ServerName) -> bool {
-    let is_raised = set_acks(case) > 1
-        && case.cluster.primary_term().is_some_and(|it| ackers::needed(case, it) > 1);
-    !is_raised && postponed(case).any(|it| it == *name)
 }
 
 /// The witnesses that acknowledge as soon as the primary waits for two acknowledgements.

@@ -1,10 +1,7 @@
 //! Which witnesses count in a failover, and which transactions a candidate gets from them (docs/internals/witnesses.md).
 
 pub(crate) mod beside;
-pub(crate) mod order;
 pub mod plaintext;
-pub mod report;
-pub(crate) mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +23,7 @@ pub(crate) fn copy<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a WitnessC
 }
 
 /// The same, if it is the copy that counts.
-fn admitted<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a WitnessCopy> {
+pub(crate) fn admitted<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a WitnessCopy> {
     let id = case.cluster.witnesses.get(name)?.admitted()?;
     copy(case, name).filter(|it| it.id == *id)
 }
@@ -182,7 +179,7 @@ pub(crate) fn stand_ins(case: Case<'_>, candidate: &ServerName) -> Vec<ServerNam
     names.filter(|it| !hosts::is_lost_with(case, candidate, it)).cloned().collect()
 }
 
-fn is_paired(cluster: &ClusterState, name: &ServerName) -> bool {
+pub(crate) fn is_paired(cluster: &ClusterState, name: &ServerName) -> bool {
     cluster.primary_term().is_some_and(|primary_term| primary_term.paired.contains(name))
 }
 
@@ -231,7 +228,7 @@ pub(crate) fn unseals<'a>(
 }
 
 /// The terms on which a witness is to follow the primary in force.
-fn source(cluster: &ClusterState, name: &ServerName) -> Option<WitnessSource> {
+pub(crate) fn source(cluster: &ClusterState, name: &ServerName) -> Option<WitnessSource> {
     let (primary_term, policy) = (cluster.primary_term()?, &cluster.definition.policy);
     let primary = cluster.definition.server(&primary_term.primary)?;
     let peers = cluster.witnesses.values().map(|it| &it.definition).filter(|it| it.name != *name);

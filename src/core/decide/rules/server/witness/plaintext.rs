@@ -21,7 +21,7 @@ fn are_in_use(case: Case<'_>) -> bool {
 }
 
 /// Why the cluster's first witness gets no copy, as a clause.
-pub(super) fn obstacle(case: Case<'_>) -> Option<String> {
+pub(crate) fn obstacle(case: Case<'_>) -> Option<String> {
     if case.cluster.definition.policy.witness_plaintext || are_in_use(case) {
         return None;
     }
@@ -38,7 +38,7 @@ pub(super) fn obstacle(case: Case<'_>) -> Option<String> {
 }
 
 /// A server encrypts its binlog, and the witnesses have its rows already.
-pub(super) fn problem(case: Case<'_>) -> Option<Problem> {
+pub(crate) fn problem(case: Case<'_>) -> Option<Problem> {
     let policy = &case.cluster.definition.policy;
     let applies = case.view.group.format >= FORMAT
         && !policy.witness_plaintext

@@ -6,14 +6,20 @@
 //!   remove a witness that cannot be sealed: lock its account on all servers -> record
 //! ```
 
-use super::{
-    super::{ackers, member, readiness},
-    admitted, beside, copy, plaintext,
-};
 use crate::{
-    decide::{case::Case, rules::detection::verdict},
+    decide::{
+        case::Case,
+        rules::{
+            detection::verdict,
+            server::{
+                ackers::{self, waited_for},
+                member, readiness,
+                witness::{self, admitted, copy, plaintext},
+            },
+        },
+    },
     model::{
-        GtidSet, LoginFault, Micros, ServerFacts, ServerName, StepKind, WitnessCopy, WitnessFacts,
+        GtidSet, Micros, ServerFacts, ServerName, StepKind, WitnessCopy, WitnessFacts,
         WitnessFaultKind, WitnessTask,
     },
 };
@@ -64,10 +70,10 @@ fn admit(
     };
     match facts.copy.as_ref().filter(|it| record.copy.as_ref() == Some(&it.id)).filter(can_go_on) {
         Some(copy) => {
-            let is_in_place = super::is_in_place(cluster, case.seen, name, case.view.now);
+            let is_in_place = witness::is_in_place(cluster, case.seen, name, case.view.now);
             let task =
                 WitnessTask::Acknowledge { copy: copy.id.clone(), is_paired: copy.is_paired };
-            let must_wait = !copy.is_paired && beside::must_wait(case, name);
+            let must_wait = !copy.is_paired && ackers::would_acknowledge_alone(case, name);
             (!is_in_place && !must_wait).then_some(task)
         }
         None => {
@@ -76,7 +82,7 @@ fn admit(
                     || ackers::present(case) > waited_for(case, primary)
                         && is_its_turn(case, name));
             let can_begin = !primary.has_no_gtids()
-                && !lacks_account(case, name)
+                && !readiness::lacks_witness_account(case, name)
                 && plaintext::obstacle(case).is_none();
             (may_discard && can_begin)
                 .then(|| WitnessTask::Copy { directory: facts.directory.clone() })
@@ -98,12 +104,12 @@ fn fails_alone(case: Case<'_>, name: &ServerName, copy: &WitnessCopy) -> bool {
         && cluster.witnesses.keys().any(stands_in)
 }
 
-/// Whether a new copy would end a witness's [divergence](super::diverged), or its lack of imported GTIDs. A copy is admitted only with all the transactions that the
+/// Whether a new copy would end a witness's [divergence](witness::diverged), or its lack of imported GTIDs. A copy is admitted only with all the transactions that the
 /// primary had at its promotion.
 fn must_start_over(case: Case<'_>, name: &ServerName) -> bool {
     let found = case.seen.surplus.get(name).zip(case.cluster.primary_term());
     found.is_some_and(|(surplus, primary_term)| surplus.common(&primary_term.base).is_empty())
-        || super::lacks_import(case.cluster, case.seen, name, case.view.now)
+        || witness::lacks_import(case.cluster, case.seen, name, case.view.now)
 }
 
 /// Witnesses that acknowledge with a copy that does not count get their new copies one at a time.
@@ -147,18 +153,9 @@ fn is_held(case: Case<'_>, primary: &ServerFacts, transactions: &GtidSet) -> boo
     ackers::staying_ones(case).filter(holds).count() >= waited_for(case, primary)
 }
 
-/// The number of acknowledgements that commits wait for, by the record or by the primary's own settings.
-pub(super) fn waited_for(case: Case<'_>, primary: &ServerFacts) -> usize {
-    let real = primary.semi_sync.as_ref().filter(|it| it.source_enabled).map_or(0, |it| it.acks);
-    case.cluster
-        .primary_term()
-        .map_or(0, |primary_term| ackers::needed(case, primary_term))
-        .max(real) as usize
-}
-
 /// Whether the ackers of the configuration are enough without the removed witnesses. A paired witness is of no use alone.
 fn can_be_spared(case: Case<'_>, primary: &ServerFacts) -> bool {
-    let paired = ackers::staying_ones(case).filter(|it| super::is_paired(case.cluster, it));
+    let paired = ackers::staying_ones(case).filter(|it| witness::is_paired(case.cluster, it));
     ackers::staying(case) - usize::from(paired.count() == 1) >= waited_for(case, primary)
 }
 
@@ -183,7 +180,7 @@ pub(crate) fn lock_out(case: Case<'_>, primary: &ServerFacts) -> Option<StepKind
     can_be_spared(case, primary).then_some(StepKind::LockWitness { witness, account })
 }
 
-pub(super) fn is_locked(case: Case<'_>, name: &ServerName) -> bool {
+pub(crate) fn is_locked(case: Case<'_>, name: &ServerName) -> bool {
     case.cluster
         .primary()
         .and_then(|it| case.cluster.locks.get(it))
@@ -191,21 +188,9 @@ pub(super) fn is_locked(case: Case<'_>, name: &ServerName) -> bool {
 }
 
 /// An earlier witness of the configuration that is the same process.
-pub(super) fn twin<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a ServerName> {
+pub(crate) fn twin<'a>(case: Case<'a>, name: &ServerName) -> Option<&'a ServerName> {
     let directory = |name| case.seen.witness(name, case.view.now).map(|it| &it.directory);
     let own = directory(name)?;
     let earlier = case.cluster.definition.policy.witnesses.iter().map(|it| &it.name);
     earlier.take_while(|it| *it != name).find(|it| directory(it) == Some(own))
-}
-
-/// Whether the last audit of the primary has found no account for the witness, and no step has created it since.
-pub(crate) fn lacks_account(case: Case<'_>, name: &ServerName) -> bool {
-    let Case { cluster, seen, .. } = case;
-    cluster.primary().zip(cluster.account_of(name)).is_some_and(|(primary, user)| {
-        let goal = cluster.repairs.get(primary).map(|it| &it.goal);
-        let is_pending =
-            matches!(goal, Some(StepKind::MakeAccount { account, .. }) if account == user);
-        readiness::accounts_of(seen, primary, user).is_some_and(|it| it.is_empty())
-            && (is_pending || readiness::is_current(seen, primary, (user, LoginFault::NoAccount)))
-    })
 }

@@ -1,8 +1,18 @@
 //! The state of each witness, for status, and the transactions that witnesses may delete.
 
-use super::{super::ackers, admitted, beside, copy, order, plaintext, tasks};
 use crate::{
-    decide::{ClusterView, View, case::Case},
+    decide::{
+        ClusterView, View,
+        case::Case,
+        rules::{
+            failover::witness_order,
+            repair::tasks::witness::twin,
+            server::{
+                ackers, readiness,
+                witness::{admitted, copy, plaintext},
+            },
+        },
+    },
     model::{
         ClusterName, GtidSet, Problem, ServerName, WitnessDefinition, WitnessDuty, WitnessFacts,
         WitnessFaultKind,
@@ -86,8 +96,8 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
             (Role::Unreachable, _) => {
                 (probe.seen.clone().err().unwrap_or_else(|| "it does not answer".into()), None)
             }
-            (_, _) if tasks::twin(case, name).is_some() => (
-                format!("it is the same process as {}", tasks::twin(case, name)?),
+            (_, _) if twin(case, name).is_some() => (
+                format!("it is the same process as {}", twin(case, name)?),
                 Some(WitnessFaultKind::Source),
             ),
             (_, _) if damage.is_some() => {
@@ -102,10 +112,13 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
                 (fault.why.clone(), Some(fault.kind))
             }
             (_, _) if !has_primary => return None,
-            (_, _) if plaintext::obstacle(case).is_some() && !tasks::lacks_account(case, name) => {
+            (_, _)
+                if plaintext::obstacle(case).is_some()
+                    && !readiness::lacks_witness_account(case, name) =>
+            {
                 (plaintext::obstacle(case)?, Some(WitnessFaultKind::Source))
             }
-            (_, _) if tasks::lacks_account(case, name) => {
+            (_, _) if readiness::lacks_witness_account(case, name) => {
                 (format!("its account {account} does not exist"), Some(WitnessFaultKind::Login))
             }
             (_, _)
@@ -119,7 +132,7 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
                 let failed = cluster.repairs.get(name).and_then(|it| it.outcome()?.why());
                 let why = failed.unwrap_or(if cluster.pause.is_some() {
                     "the cluster is paused, so it is not admitted"
-                } else if beside::must_wait(case, name) {
+                } else if ackers::would_acknowledge_alone(case, name) {
                     "it is on the primary's host, so it is admitted only once another acker works"
                 } else {
                     "it is not admitted yet"
@@ -155,7 +168,7 @@ pub fn executed_by_all(cluster: &ClusterState, seen: &ClusterView) -> Option<Gti
     let is_member = |name: &&ServerName| {
         cluster.members.get(*name).is_some_and(|it| it.standing == Standing::Member)
     };
-    let replicas = order::promotable(cluster, seen).map(|it| &it.name).filter(is_member);
+    let replicas = witness_order::promotable(cluster, seen).map(|it| &it.name).filter(is_member);
     let sets: Option<Vec<&GtidSet>> =
         replicas.map(|name| seen.last_answer(name).map(|it| &it.executed)).collect();
     sets.filter(|_| cluster.attempt.is_none())?
@@ -166,7 +179,7 @@ pub fn executed_by_all(cluster: &ClusterState, seen: &ClusterView) -> Option<Gti
 
 /// The replicas that answer, and that a failover may promote.
 pub fn candidates(cluster: &ClusterState, seen: &ClusterView) -> Vec<crate::model::Listed> {
-    order::promotable(cluster, seen)
+    witness_order::promotable(cluster, seen)
         .filter(|it| seen.answer_if_up(&it.name).is_some())
         .map(Into::into)
         .collect()

@@ -1,8 +1,11 @@
 //! The orders that steps give to witnesses.
 
-use super::super::{ackers, member, readiness, tries::failures};
 use crate::{
-    decide::{ClusterView, case::Case},
+    decide::{
+        ClusterView,
+        case::Case,
+        rules::server::{ackers, member, readiness, tries::failures, witness},
+    },
     model::{
         GtidSet, Holding, PromotionRule, Receiver, ServerDefinition, ServerFacts, ServerName,
         StepKind, StepRecord, WitnessCommand, WitnessFaultKind, WitnessTask,
@@ -13,7 +16,7 @@ use crate::{
 /// `None`: the step is not on a witness, or cannot be run now.
 pub(crate) fn command(case: Case<'_>, step: &StepRecord) -> Option<WitnessCommand> {
     let StepKind::Witness { task } = &step.goal else { return None };
-    let source = || super::source(case.cluster, &step.target);
+    let source = || witness::source(case.cluster, &step.target);
     Some(match task {
         WitnessTask::Copy { directory } => WitnessCommand::Copy {
             directory: directory.clone(),
@@ -32,7 +35,7 @@ pub(crate) fn command(case: Case<'_>, step: &StepRecord) -> Option<WitnessComman
 
 /// The primary's transactions, if the witness's old copy may have others. It may be their only copy.
 fn superseded(case: Case<'_>, name: &ServerName) -> Option<GtidSet> {
-    let (primary_term, copy) = (case.cluster.primary_term()?, super::copy(case, name)?);
+    let (primary_term, copy) = (case.cluster.primary_term()?, witness::copy(case, name)?);
     let is_followed = member::known_uuid(case.cluster, &primary_term.primary)
         == Some(&copy.source.identity)
         && !copy.has_fault(WitnessFaultKind::Refused)
@@ -66,7 +69,7 @@ fn start(case: Case<'_>, step: &StepRecord) -> Option<GtidSet> {
     };
     let is_hurried = failures(step) > 0
         || match primary_term.acks {
-            0 => super::tasks::waited_for(case, primary) > 0,
+            0 => ackers::waited_for(case, primary) > 0,
             1.. => ackers::are_too_few(case),
         };
     let backlogs = replicas.iter().filter(|_| !is_hurried);
@@ -85,7 +88,7 @@ fn acknowledged(case: Case<'_>) -> GtidSet {
 }
 
 /// The replicas that a failover may promote.
-pub(super) fn promotable<'a>(
+pub(crate) fn promotable<'a>(
     cluster: &'a ClusterState,
     seen: &'a ClusterView,
 ) -> impl Iterator<Item = &'a ServerDefinition> {
@@ -102,7 +105,7 @@ pub(crate) fn holder(case: Case<'_>, step: &StepRecord) -> Option<ServerName> {
     let StepKind::Rescue { rescue } = &step.goal else { return None };
     let sealed = case.cluster.attempt.as_ref()?.sealed();
     sealed.get(&rescue.from)?;
-    let diverged = super::diverged(case.cluster, case.seen);
+    let diverged = witness::diverged(case.cluster, case.seen);
     let holds = |it: &Holding| {
         rescue.gtids.is_subset(&it.received) && rescue.gtids.common(&it.purged).is_empty()
     };
