@@ -25,14 +25,14 @@ impl Host {
     /// The first home takes no writes from now on. (Root passes over permissions: a directory where a
     /// file is to be put does not let it.)
     fn freeze(&self) {
-        for suffix in [".new", ".log"] {
+        for suffix in [".part", ".log"] {
             let _ = fs::remove_file(self.path(&format!("turnstile.app1{suffix}")));
             fs::create_dir(self.path(&format!("turnstile.app1{suffix}"))).unwrap();
         }
     }
 
     fn thaw(&self) {
-        for suffix in [".new", ".log"] {
+        for suffix in [".part", ".log"] {
             fs::remove_dir(self.path(&format!("turnstile.app1{suffix}"))).unwrap();
         }
     }
@@ -254,7 +254,7 @@ fn two_homes_that_take_no_file_stop_everybody_with_a_clear_refusal() {
 fn two_homes_that_take_no_token_stop_everybody_with_a_clear_refusal() {
     for host in WAYS.map(Host::new) {
         host.freeze();
-        fs::create_dir_all(host.path("spare/turnstile.app1.new")).unwrap();
+        fs::create_dir_all(host.path("spare/turnstile.app1.part")).unwrap();
         let (status, said) = host.run((1, 1, 1), "echo never");
         assert_eq!(status, UNUSABLE, "{said}");
         assert!(said.starts_with("turnstile: cannot write "), "{said}");

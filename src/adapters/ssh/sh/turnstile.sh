@@ -91,15 +91,15 @@ has_it() {
   [ -s "$1" ] && read -r found <"$1" && [ "$found" = "$epoch $term $seq" ]
 }
 write() {
-  { printf '%s %s %s\n' "$epoch" "$term" "$seq" >"$1.new" && flush "$1.new" &&
-    mv -f "$1.new" "$1" && flush "${1%/*}"; } 2>/dev/null
+  { printf '%s %s %s\n' "$epoch" "$term" "$seq" >"$1.part" && flush "$1.part" &&
+    mv -f "$1.part" "$1" && flush "${1%/*}"; } 2>/dev/null
 }
 log() {
   entry="$(date -u +%FT%TZ) $epoch:$term:$seq $what: $1"
   for file in "$home" "$spare"; do
     { printf '%s\n' "$entry" >>"$file.log"; } 2>/dev/null || continue
     if [ -n "$(find "$file.log" -size "+${log_bytes}c" 2>/dev/null)" ]; then
-      tail -n 500 "$file.log" >"$file.log.new" && mv -f "$file.log.new" "$file.log"
+      tail -n 500 "$file.log" >"$file.log.part" && mv -f "$file.log.part" "$file.log"
     fi
     return
   done
