@@ -254,8 +254,7 @@ impl MysqlPort {
     /// # Errors
     /// `Local`: a TLS file cannot be used.
     pub fn with_tls(secrets: Arc<Secrets>, settings: &TlsSettings) -> Result<Self, PortError> {
-        // Only ring is compiled in; said once here, so that nobody has to guess it.
-        crate::tls::provider().install_default().ok();
+        crate::tls::use_ring();
         let tls = Mutex::new(TlsTable::load(settings, &secrets)?);
         let shared = Shared {
             secrets,

@@ -555,7 +555,7 @@ mod tests {
     /// A panic in a task of the driver would end the process.
     #[tokio::test]
     async fn a_tls_handshake_that_is_cut_short_panics_nowhere() {
-        crate::tls::provider().install_default().ok();
+        crate::tls::use_ring();
         let usual = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             PANICS.set(PANICS.get() + 1);
