@@ -96,8 +96,10 @@ mod tests {
         let text = serde_json::to_string(&Export { format: 9, ..export() }).unwrap();
         let newer = Export::parse(&text).unwrap_err();
         let (file, state) = (Export::FORMAT, GroupState::FORMAT);
-        let why =
-            format!("the file has format 9.1, but this program reads only up to {file}.{state}");
+        let of_state = GroupState::SUPPORTED;
+        let why = format!(
+            "the file has format 9.{of_state}, but this program reads only up to {file}.{state}"
+        );
         assert!(newer.starts_with(&why), "{newer}");
     }
 }

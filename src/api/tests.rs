@@ -427,10 +427,17 @@ fn cluster_list() {
 
 #[test]
 fn refusal_for_one_fault_does_not_hide_the_possible_loss_of_the_others() {
+    use conclave_core::decide::rules::status::protection::{Outcome, Signs};
     let mut status = status(&Story::adopted().seen(healthy()));
-    status.clusters[0].protection = None;
     let forecasts = &mut status.clusters[0].forecasts;
     (forecasts[0].possible_loss, forecasts[1].to) = (Some("filtered-rows".into()), None);
+    let outcomes = forecasts.iter().map(|it| Outcome {
+        fails_over: it.to.is_some(),
+        may_lose: it.possible_loss.is_some(),
+        awaits_probes: false,
+    });
+    let signs = Signs { outcomes: outcomes.collect(), ..Signs::default() };
+    status.clusters[0].protection = Some(build::protection::document(&status.clusters[0], &signs));
     let text = print::status(&status, Paint::Plain);
     assert!(text.contains("partly protected") && text.contains("filtered-rows"), "{text}");
 }

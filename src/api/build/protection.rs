@@ -29,7 +29,7 @@ pub(crate) fn complete(status: &mut StatusDocument) {
     }
 }
 
-pub(super) fn document(cluster: &ClusterDocument, signs: &Signs) -> ProtectionDocument {
+pub(in crate::api) fn document(cluster: &ClusterDocument, signs: &Signs) -> ProtectionDocument {
     let reason = Reason::of(signs);
     let (level, code) = reason.row();
     ProtectionDocument {

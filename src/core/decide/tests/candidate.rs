@@ -72,7 +72,7 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
         levels_all: false,
         tolerated: Default::default(),
         purging: Default::default(),
-        link: None,
+        link: replica_facts(2, 1, run(1, 9)).replica.map(|it| it.options),
         formers: Default::default(),
     };
     assert_eq!(field, expected);

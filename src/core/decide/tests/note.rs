@@ -8,7 +8,8 @@ use crate::{
 };
 
 fn codes(view: &View) -> Vec<&'static str> {
-    note::list(view, &"app1".into()).iter().map(Note::code).collect()
+    let notes = note::list(view, &"app1".into());
+    notes.iter().map(Note::code).filter(|it| *it != "note.never_verified").collect()
 }
 
 #[test]

@@ -345,7 +345,7 @@ fn limits_of_the_loss_count_transactions_and_bytes_without_gtids_too() {
 
 #[test]
 fn without_it_the_others_are_brought_level_from_relay_logs_before_the_new_primary_is_opened() {
-    for outcome in [at(log(1, 500), Some((1, 500))), failed()] {
+    for (outcome, runs) in [(at(log(1, 500), Some((1, 500))), 1), (failed(), 3)] {
         let mut group = frozen();
         let step = group.steps("read_log")[0];
         (0..3).for_each(|_| end(&mut group, step, failed()));
@@ -356,7 +356,7 @@ fn without_it_the_others_are_brought_level_from_relay_logs_before_the_new_primar
         group.apply(elect);
         assert_eq!(short(&next(&group)), ["run catch_up db3"]);
         let step = group.steps("catch_up")[0];
-        end(&mut group, step, outcome);
+        (0..runs).for_each(|_| end(&mut group, step, outcome.clone()));
         assert!(matches!(proposed(&next(&group)), Command::PassPointOfNoReturn { .. }));
     }
 }

@@ -166,6 +166,7 @@ fn frozen_and_fenced_attempt_elects() {
     };
     let expected = crate::model::Election {
         ranking: election.ranking.clone(),
+        link: replica_facts(2, 1, run(1, 9)).replica.map(|it| it.options),
         loss: "no acknowledged write: the surviving replicas have all of them, and every transaction that a \
                manager saw committed on db1; its mysqld crashed while commits waited for their ackers".into(),
         ..crate::fixture::election()

@@ -21,23 +21,23 @@ use crate::{
     state::{Command, GroupState, Planned, Reply, Standing},
 };
 
-/// db3 is quarantined for two transactions, examined and saved; all are proved but `doubtful` ones.
+/// db3 is quarantined for two transactions of a foreign UUID, examined and saved; all are proved but `doubtful` ones.
 fn quarantined(doubtful: u64) -> Group {
     let mut group = Group::adopted();
     let doubts = match doubtful {
         0 => Vec::new(),
-        last => vec![Doubt { set: run(3, last), why: "a reason".into() }],
+        last => vec![Doubt { set: run(7, last), why: "a reason".into() }],
     };
     let findings = Some(Findings { doubts, ..Findings::default() });
     let saved = Some(Saved { path: "/srv".into(), sha256: "ab".repeat(32) });
-    let standing = Standing::Quarantined { errant: run(3, 2), findings, saved };
+    let standing = Standing::Quarantined { errant: run(7, 2), findings, saved };
     group.cluster_mut().members.get_mut(&name(3)).expect("db3 is a member").standing = standing;
     group
 }
 
 /// db3 read-only, without a source.
 fn returned() -> ServerFacts {
-    let mut facts = replica_facts(3, 1, run(1, 9).union(&run(3, 2)));
+    let mut facts = replica_facts(3, 1, run(1, 9).union(&run(7, 2)));
     (facts.replica, facts.semi_sync) = (None, Some(Default::default()));
     facts
 }
@@ -53,7 +53,7 @@ fn asked(view: &View, discard: Discard) -> Plan {
 }
 
 fn agree(group: &mut Group, discard: Discard) -> Reply {
-    let rejoin = Rejoin { actor: ann(), discard, extra: run(3, 2), is_started: false };
+    let rejoin = Rejoin { actor: ann(), discard, extra: run(7, 2), is_started: false };
     let (cluster, epoch) = ("app1".into(), group.cluster().epoch);
     group.apply(Command::Rejoin { cluster, epoch, server: name(3), rejoin })
 }
@@ -67,10 +67,10 @@ fn moves(view: &View) -> Vec<String> {
 fn what_is_proved_is_discarded_on_a_word_and_copied_from_a_replica() {
     let view = view_of(&quarantined(0), returned());
     let found = asked(&view, Discard::Proved);
-    assert_eq!((found.refusals, found.extra), (vec![], run(3, 2)));
+    assert_eq!((found.refusals, found.extra), (vec![], run(7, 2)));
     let codes: Vec<_> = found.steps.iter().map(|step| step.goal.code()).collect();
     assert_eq!(codes, ["rebuild", "follow"]);
-    let rebuild = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let rebuild = StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     assert_eq!(found.steps[0], Planned { target: name(3), goal: rebuild });
 }
 
@@ -89,7 +89,7 @@ fn mariadb_is_rebuilt_with_its_backup_tool_and_five_seven_only_with_a_hook() {
 fn donor_is_a_server_whose_release_can_be_cloned_and_without_one_the_plan_is_refused() {
     let mut view = view_of(&quarantined(0), returned());
     super::facts_of(&mut view, 2).version = "8.4.8".into();
-    let rebuild = StepKind::Rebuild { donor: name(1), extra: run(3, 2) };
+    let rebuild = StepKind::Rebuild { donor: name(1), extra: run(7, 2) };
     assert_eq!(asked(&view, Discard::Proved).steps[0].goal, rebuild);
     super::facts_of(&mut view, 1).version = "8.4.8".into();
     let (version, recipient) = ("8.4.8".into(), "9.7.4".into());
@@ -123,7 +123,7 @@ fn only_discard_all_overwrites_a_server_without_room_or_without_ssh() {
 fn new_leader_starts_a_server_that_is_down_in_the_middle_of_its_rebuild() {
     let mut group = quarantined(0);
     assert_eq!(agree(&mut group, Discard::Proved), Reply::Ok);
-    let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let goal = StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     let (planned, epoch) = (Planned { target: name(3), goal }, group.cluster().epoch);
     group.apply(Command::PlanRepair { cluster: "app1".into(), epoch, planned });
     assert_eq!(group.begin(group.cluster().repairs[&name(3)].id), Reply::Ok);
@@ -147,7 +147,7 @@ fn nothing_is_discarded_without_the_word_for_it() {
 fn nothing_is_discarded_that_was_not_examined_or_saved() {
     let mut group = quarantined(0);
     let member = group.cluster_mut().members.get_mut(&name(3)).expect("db3 is a member");
-    member.standing = Standing::Quarantined { errant: run(3, 2), findings: None, saved: None };
+    member.standing = Standing::Quarantined { errant: run(7, 2), findings: None, saved: None };
     let refusals = asked(&view_of(&group, returned()), Discard::All).refusals;
     assert_eq!(
         refusals,
@@ -160,14 +160,21 @@ fn nothing_is_discarded_that_was_not_examined_or_saved() {
 
 #[test]
 fn nothing_is_discarded_while_another_server_may_have_some_of_it() {
-    let mut view = view_of(&quarantined(0), returned());
+    let (mut group, mut db3) = (quarantined(0), returned());
+    group.state.format = GroupState::FORMAT;
+    // Without SSH, db3 keeps its identity, and its own GTIDs stay in use.
+    group.cluster_mut().definition.servers[2].ssh = None;
+    let standing = &mut group.cluster_mut().members.get_mut(&name(3)).unwrap().standing;
+    let Standing::Quarantined { errant, .. } = standing else { panic!("{standing:?}") };
+    (*errant, db3.executed) = (run(3, 2), run(1, 9).union(&run(3, 2)));
+    let mut view = view_of(&group, db3);
     let has = replica_facts(2, 1, run(1, 9).union(&run(3, 1)));
     seen(&mut view).observations.insert(name(2), look(2, has));
     let why = format!("db2 has some of the transactions to be discarded: {}:1", uuid(3));
-    assert_eq!(asked(&view, Discard::Proved).refusals, [why]);
+    assert_eq!(asked(&view, Discard::All).refusals, [why]);
     seen(&mut view).observations.insert(name(2), no_look(2));
     let why = "db2 does not answer, and may have some of the transactions to be discarded";
-    assert_eq!(asked(&view, Discard::Proved).refusals, [why]);
+    assert_eq!(asked(&view, Discard::All).refusals, [why]);
 }
 
 #[test]
@@ -184,10 +191,10 @@ fn what_another_server_numbered_is_discarded_whoever_has_it() {
 #[test]
 fn running_replica_with_errant_transactions_is_rebuilt_with_discard_all_unless_commits_need_it() {
     let mut view = view(&Group::adopted(), healthy());
-    super::facts_of(&mut view, 3).executed = run(1, 9).union(&run(3, 1));
+    super::facts_of(&mut view, 3).executed = run(1, 9).union(&run(7, 1));
     let of = |view: &View, discard| plan(view, &"app1".into(), &name(3), discard);
     let found = of(&view, Discard::All);
-    assert_eq!((found.refusals, found.extra), (vec![], run(3, 1)));
+    assert_eq!((found.refusals, found.extra), (vec![], run(7, 1)));
     assert_eq!(of(&view, Discard::Proved).refusals.len(), 1);
     link(super::facts_of(&mut view, 2)).receiver = crate::model::Receiver::Off;
     assert!(of(&view, Discard::All).refusals[0].contains("commits need"));
@@ -218,7 +225,7 @@ fn agreement_must_be_about_what_is_there_and_allowed() {
     assert!(!not_now(&mut quarantined(1), Discard::All));
     let mut more = quarantined(0);
     let (cluster, epoch) = ("app1".into(), more.cluster().epoch);
-    more.apply(Command::Quarantine { cluster, epoch, server: name(3), errant: run(3, 3) });
+    more.apply(Command::Quarantine { cluster, epoch, server: name(3), errant: run(7, 3) });
     assert!(not_now(&mut more, Discard::All));
 }
 
@@ -236,7 +243,7 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
         assert_eq!(group.begin(step), Reply::Ok);
         assert_eq!(group.end(step, outcome), Reply::Ok);
     };
-    let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     repair(rebuild(), StepOutcome::Unknown { why: "it stopped".into() }, &mut group);
     // It is down, and nobody said what starts it.
     let mut down = view_of(&group, returned());
@@ -262,7 +269,7 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
         crate::decide::rules::failover::stage::follow(cluster, seen, (&name(3), &name(1)), true);
     repair(follow, met(&run(1, 9)), &mut group);
     let member = &group.cluster().members[&name(3)];
-    let (discard, extra) = (Discard::Proved, run(3, 2));
+    let (discard, extra) = (Discard::Proved, run(7, 2));
     let request = Rejoin { actor: ann(), discard, extra, is_started: false };
     let found = (&member.standing, &member.rejoin, &member.rejoined);
     assert_eq!(found, (&Standing::Member, &None, &Some(request)));
@@ -351,7 +358,7 @@ fn writable_primary_is_a_donor_although_a_newer_probe_of_a_replica_is_ahead_of_i
     let mut view = view_of(&quarantined(0), returned());
     let replica = super::facts_of(&mut view, 2);
     (replica.version, replica.executed) = ("8.4.8".into(), run(1, 900));
-    let rebuild = StepKind::Rebuild { donor: name(1), extra: run(3, 2) };
+    let rebuild = StepKind::Rebuild { donor: name(1), extra: run(7, 2) };
     assert_eq!(asked(&view, Discard::Proved).steps[0].goal, rebuild);
     super::facts_of(&mut view, 1).read_only = true;
     assert_eq!(
@@ -366,7 +373,7 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
     let mut group = quarantined(0);
     group.cluster_mut().definition.policy.rebuild_hook = Some("restore".into());
     assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
-    let goal = StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let goal = StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     let (cluster, epoch) = (|| "app1".into(), group.cluster().epoch);
     let planned = Planned { target: name(3), goal };
     group.apply(Command::PlanRepair { cluster: cluster(), epoch, planned });
@@ -375,7 +382,7 @@ fn server_of_an_interrupted_hook_stays_out_until_it_is_rebuilt_or_vouched_for() 
         cluster: cluster(),
         epoch,
         server: name(3),
-        errant: run(3, 3),
+        errant: run(7, 3),
     });
 
     let restored =
@@ -421,7 +428,7 @@ fn failed_rebuild_gets_a_number_that_its_host_accepts_and_keeps_its_runs() {
         assert_eq!(group.apply(Command::PlanRepair { cluster, epoch, planned }), Reply::Ok);
         group.cluster().repairs[&name(server)].id
     };
-    let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(3, 2) };
+    let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     let step = plan_repair(&mut group, 3, rebuild());
     plan_repair(&mut group, 2, StepKind::TakeVip { vip: vip() });
     group.cluster_mut().repairs.remove(&name(2));

@@ -141,6 +141,7 @@ fn request_during_an_attempt_is_refused_at_once() {
     group.open();
     let mut view = bereft_view(&group);
     seen(&mut view).request = Some(request());
+    seen(&mut view).progress_at = NOW;
     let said = moves(&view).into_iter().find(|each| each.starts_with("say"));
     let refused =
         "say refused: gate.attempt_open: another failover or switchover is still running (epoch 1)";

@@ -30,7 +30,7 @@ fn rejoin_of_a_drained_server_is_refused() {
         &view(&group, healthy()),
         &"app1".into(),
         &name(3),
-        Discard::All,
+        Discard::Proved,
     );
     assert!(plan.refusals[0].contains("conclave undrain app1 db3"), "{:?}", plan.refusals);
 }

@@ -281,6 +281,8 @@ fn election_may_count_only_witnesses_that_were_read_back_as_sealed() {
 #[test]
 fn point_of_no_return_keeps_only_the_copies_of_the_elections_ackers() {
     let mut group = sealed(2);
+    // w3 may follow any server.
+    group.cluster_mut().witnesses.get_mut(&w(3)).unwrap().sources = None;
     group.meet("fence", &GtidSet::empty());
     assert!(matches!(elect(&mut group, &["w1", "w2"], &["w1"]), Reply::Opened { .. }));
     let (cluster, epoch, executed) = ("app1".into(), Epoch(1), run(1, 9));
@@ -453,6 +455,7 @@ fn first_witness_of_an_encrypted_binlog_needs_the_key_and_witnesses_in_use_are_r
     let is_reported =
         |group: &Group| with_encryption(group, Some("ON")).1.contains(&"problem.witness_plaintext");
     let mut group = admitted();
+    group.state.format = crate::state::GroupState::FORMAT;
     group.cluster_mut().primary_terms.last_mut().unwrap().ackers.remove(&w(1));
     let copy = Some(StepKind::Witness { task: WitnessTask::Copy { directory: "b".into() } });
     assert_eq!(with_encryption(&group, Some("ON")).0, copy);
