@@ -1,9 +1,8 @@
 //! The messages whose form openraft has changed. Managers of every release exchange them in these forms.
 
 use openraft::raft::{AppendError, AppendResult};
-use serde::{Deserialize, Serialize};
 
-use super::types::{AppendRequest, AppendResponse, LogId, TypeConfig, Vote, VoteRequest};
+use super::types::{AppendRequest, AppendResponse, LogId, TypeConfig};
 
 impl AppendResponse {
     /// `last` is the last entry of the request.
@@ -31,24 +30,6 @@ impl AppendResponse {
     }
 }
 
-/// A request for a vote. A manager of 0.2.2 or older reads only the flag. Its own request counts as an ordinary election,
-/// so a transfer of the leadership to it may fail and cost one election timeout.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Candidacy {
-    vote: Vote,
-    last_log_id: Option<LogId>,
-    leadership_transfer: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    leadership_transfer_from: Option<Vote>,
-}
-
-impl From<VoteRequest> for Candidacy {
-    fn from(VoteRequest { vote, last_log_id, leadership_transfer_from }: VoteRequest) -> Self {
-        let leadership_transfer = leadership_transfer_from.is_some();
-        Self { vote, last_log_id, leadership_transfer, leadership_transfer_from }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use openraft::testing::log_id;
@@ -70,15 +51,5 @@ mod tests {
         );
         assert_eq!(AppendResponse::PartialSuccess(at(5)).for_request(&heartbeat(at(4))), None);
         assert_eq!(AppendResponse::Conflict.for_request(&heartbeat(None)), None);
-    }
-
-    #[test]
-    fn vote_for_a_transfer_has_the_old_flag_and_the_new_field() {
-        let leadership_transfer_from = Some(Vote::new_committed(7, 2));
-        let request =
-            VoteRequest { leadership_transfer_from, ..VoteRequest::new(Vote::new(8, 3), None) };
-        let sent = serde_json::to_value(Candidacy::from(request.clone())).unwrap();
-        assert_eq!(sent["leadership_transfer"], true);
-        assert_eq!(serde_json::from_value::<VoteRequest>(sent).unwrap(), request);
     }
 }

@@ -32,7 +32,6 @@ use tonic::{
 use super::{
     MESSAGE_MAX,
     group::GroupId,
-    message::Candidacy,
     pace::{Pace, VOTE_ALLOWANCE},
     pb::{Answer, Packet, raft_client::RaftClient},
     piggyback,
@@ -452,7 +451,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
         let ttl = option.soft_ttl() + VOTE_ALLOWANCE;
-        self.peer().call(Method::Vote, &Candidacy::from(rpc), ttl).await
+        self.peer().call(Method::Vote, &rpc, ttl).await
     }
 
     async fn pre_vote(
@@ -461,8 +460,7 @@ impl RaftNetworkV2<TypeConfig> for Line {
         option: RPCOption,
     ) -> Result<VoteResponse, RpcError> {
         // A pre-vote needs no disk. Its short limit keeps a manager with slow links from being elected.
-        let answer =
-            self.peer().call(Method::PreVote, &Candidacy::from(rpc), option.soft_ttl()).await;
+        let answer = self.peer().call(Method::PreVote, &rpc, option.soft_ttl()).await;
         answer.map(|answer| self.peers.pace.restrain(answer))
     }
 

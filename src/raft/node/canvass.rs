@@ -12,7 +12,6 @@ use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use crate::{
-    message::Candidacy,
     network::Peers,
     status::metrics,
     store::{Ledger, record},
@@ -33,7 +32,7 @@ pub(super) async fn run(raft: Raft, log: Arc<dyn Ledger>, peers: Peers, within: 
         let (points, seen) = (log.points(), metrics(&raft));
         let own = points.vote.filter(|vote| !vote.committed && vote.leader_id.voted_for == seen.id);
         let Some(vote) = own else { continue };
-        let request = record::json(&Candidacy::from(VoteRequest::new(vote, points.last)));
+        let request = record::json(&VoteRequest::new(vote, points.last));
         let members = seen.membership_config.membership();
         let (peers, request) = (&peers, &request);
         let ask = |id| async move {

@@ -67,7 +67,7 @@ fn messages_between_managers_are_as_earlier_versions_wrote_them() {
         line("appended", &AppendResponse::PartialSuccess(last)),
         line("appended", &AppendResponse::Conflict),
         line("appended", &AppendResponse::HigherVote(Vote::new(8, 3))),
-        line("vote", &crate::message::Candidacy::from(VoteRequest::new(Vote::new(8, 3), last))),
+        line("vote", &VoteRequest::new(Vote::new(8, 3), last)),
         line("voted", &VoteResponse::new(Vote::new(8, 3), last, true)),
         line("snapshot", &meta),
         line("installed", &SnapshotResponse::new(vote)),
