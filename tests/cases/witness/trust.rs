@@ -61,7 +61,7 @@ fn witness_refuses_a_revoked_certificate_also_after_a_restart_without_managers()
     };
     let (invalid_argument, unauthenticated) = (3, 16);
     assert!(answers(invalid_argument));
-    group.expect("m1", &["tls", "revoke", &format!("{tls}/m9.pem")]).unwrap();
+    group.expect("client", &["tls", "revoke", &format!("{tls}/m9.pem")]).unwrap();
     stand::wait("the refusal", || answers(unauthenticated));
     settled(&group);
     let stored = format!("test -s {DATA_DIR}/revoked.txt");
