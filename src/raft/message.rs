@@ -35,6 +35,7 @@ mod tests {
     use openraft::testing::log_id;
 
     use super::*;
+    use crate::types::Vote;
 
     #[test]
     fn answer_that_does_not_fit_its_request_is_refused() {
