@@ -80,11 +80,10 @@ fn witnesses_get_an_encrypted_binlog_only_with_the_key() {
     NAMES.iter().for_each(|name| group.start_witness(name).unwrap());
     let sections = group.witness_sections().unwrap();
     redefine(&group, |text| format!("{text}{sections}"));
-    group.expect("client", &["cluster", "harden", "app1", "--apply"]).unwrap();
-    let are_refused = |it: &serde_json::Value| {
-        it["problems"].to_string().matches("db1 encrypts its binlog, and").count() >= NAMES.len()
-    };
-    group.wait_cluster("three refused witnesses", SOON, are_refused).unwrap();
+    let harden = ["cluster", "harden", "app1", "--apply"];
+    let refused = stand::say(&group, "client", &harden);
+    assert!(!refused.status.success(), "{refused:?}");
+    assert!(format!("{refused:?}").contains("witness_plaintext = true"), "{refused:?}");
     lab.host("db1").unwrap().sql("INSERT INTO app.t VALUES (1, 'secret', NOW())").unwrap();
     for name in NAMES {
         assert_eq!(group.on_witness_host(name, &format!("ls {DATA_DIR}")).unwrap(), "");
@@ -92,5 +91,6 @@ fn witnesses_get_an_encrypted_binlog_only_with_the_key() {
     redefine(&group, |text| {
         text.replace("[policy]\n", "[policy]\nwitness_plaintext = true\n") + &sections
     });
+    group.expect("client", &harden).unwrap();
     settled(&group);
 }

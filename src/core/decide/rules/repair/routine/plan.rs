@@ -11,7 +11,7 @@ use crate::{
         rules::{
             failover::{prospect, switchover},
             repair::{newcomer::Newcomer, rejoin},
-            server::{errant, harden},
+            server::{errant, harden, witness::plaintext},
         },
         view::View,
     },
@@ -93,6 +93,9 @@ pub fn plan(
         Planner { case, name, primary, found, routine, refusals: found.refusals.clone() };
     match kind {
         Kind::Harden { gtids } => {
+            let is_stopped = !case.cluster.definition.policy.witnesses.is_empty()
+                && plaintext::encrypting(case).is_some();
+            planner.refusals.extend(plaintext::obstacle(case).filter(|_| is_stopped));
             match gtids {
                 true => planner.gtids(),
                 false => planner.auto_position(),
