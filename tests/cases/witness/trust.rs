@@ -4,7 +4,7 @@ use conclave_lab::witness::{DATA_DIR, NAMES};
 
 use super::{
     super::{fence::redefine, field::transport::encrypt_logs},
-    Release, SOON, settled, stand, two,
+    Release, settled, stand, two,
 };
 
 /// The candidate's connections to the witnesses first lead to its own mysqld, which has another certificate.
