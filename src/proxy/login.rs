@@ -19,7 +19,7 @@ use crate::{
         Reader, command, error_code,
         handshake::{CACHING_SHA2, Greeting, LOGIN_PACKET, Login, PLUGIN_AUTH, RELAYED, SSL},
         ok::OkPacket,
-        status::{AUTOCOMMIT, IN_TRANSACTION},
+        status::IN_TRANSACTION,
     },
     route::{Port, Route, Standing},
     shared::Shared,
@@ -290,7 +290,7 @@ impl Dialogue<'_> {
         {
             return Some(known);
         }
-        let mut status = AUTOCOMMIT;
+        let mut status = 0;
         if !self.backend.is_mariadb {
             let sql = b"SELECT @@global.init_connect LIMIT 1";
             let init = self.backend.run(command::QUERY, sql, |ok| status = ok.status).await.ok()?;
@@ -299,7 +299,7 @@ impl Dialogue<'_> {
             }
         }
         let account = self.backend.query(OWN_ACCOUNT).await;
-        if status & AUTOCOMMIT == 0 {
+        if !self.backend.is_mariadb {
             self.backend.query(ROLLBACK).await.ok()?;
         }
         account
@@ -314,8 +314,10 @@ impl Dialogue<'_> {
         if self.client.has_tls || !self.backend.wire.has_tls {
             return Ok(());
         }
-        let queries =
-            ["SELECT @@require_secure_transport, @@global.init_connect LIMIT 1", OWN_ACCOUNT];
+        let queries = [
+            "SELECT CONCAT(@@require_secure_transport, @@autocommit), @@global.init_connect LIMIT 1",
+            OWN_ACCOUNT,
+        ];
         // The OK packet of a login precedes `init_connect`, so only the first reply shows its effect.
         let mut status = None;
         let note = |ok: &OkPacket<'_>| status = status.or(Some(ok.status));
@@ -324,7 +326,8 @@ impl Dialogue<'_> {
         let init = replies[0].as_ref().ok().and_then(|it| it.pairs().next()).unwrap_or_default().1;
         let is_spoiled = status.is_some_and(|it| has_prepared_transaction(it, init));
         let [server, account] = replies.map(Self::rule);
-        if self.credentials.peer != Peer::Socket && server? == "1" {
+        let server = server?;
+        if self.credentials.peer != Peer::Socket && server.starts_with('1') {
             return Err(Refusal::InsecureTransport.into());
         }
         let account = account?;
@@ -333,7 +336,7 @@ impl Dialogue<'_> {
         }
         if is_spoiled {
             self.replace_connection(port).await?;
-        } else if status.is_some_and(|it| it & AUTOCOMMIT == 0) {
+        } else if status.is_some() && server.ends_with('0') {
             self.backend.query(ROLLBACK).await?;
         }
         Ok(())

@@ -50,6 +50,8 @@ const PARSING: [&str; 3] = ["sql_mode", "character_set_client", "collation_conne
 pub(super) struct State {
     pub(super) known: Snapshot,
     status: u16,
+    /// `autocommit` is known to be 0. MySQL's status flag says 1 if that is the global value (bug 66884).
+    is_manual: bool,
     is_unlogged: bool,
     pub(super) unmovable: Option<Unmovable>,
     named_locks: i32,
@@ -267,6 +269,7 @@ impl State {
         self.passing = if effects.is_passing { 2 } else { self.passing };
         self.has_warnings &= !effects.uses_table;
         self.forgotten.warnings &= !effects.uses_table;
+        self.is_manual &= effects.assigned.iter().all(|it| it != "autocommit");
         for name in effects.assigned.iter().filter(|it| *it != "autocommit") {
             self.set(name, Value::Unknown);
             // A character set and its collation change each other, and so do these two.
@@ -348,6 +351,9 @@ impl State {
         for (change, _) in &ok.changes {
             match *change {
                 Change::Variable { name, value } if is_copied(name) => {
+                    if name == b"autocommit" {
+                        self.is_manual = value == b"OFF";
+                    }
                     self.note_variable(&String::from_utf8_lossy(name), value, effects)
                 }
                 Change::Database(name) => self.known.database = name.to_vec(),
@@ -363,6 +369,13 @@ impl State {
                 Change::TablesLocked(has_some) => self.has_table_locks = has_some,
                 Change::Variable { .. } | Change::Something | Change::Other => {}
             }
+        }
+        self.correct_status();
+    }
+
+    fn correct_status(&mut self) {
+        if self.is_manual {
+            self.status &= !AUTOCOMMIT;
         }
     }
 
@@ -384,6 +397,8 @@ impl State {
     pub(super) fn start(&mut self, known: Snapshot, status: u16) {
         (self.is_unlogged, self.known, self.status) =
             (known.get("sql_log_bin") == b"0", known, status);
+        self.is_manual = self.known.get("autocommit") == b"0";
+        self.correct_status();
     }
 
     /// Notes a query of the proxy's own, or a move.
@@ -515,6 +530,16 @@ mod tests {
         let mut state = after(&[first, ("SET autocommit = 0", REPORT)]);
         state.detach().unwrap();
         assert_eq!(["unique_checks", "autocommit"].map(|it| state.known.get(it)), [b"0"; 2]);
+    }
+
+    #[test]
+    fn global_autocommit_off_outlasts_a_crash_although_the_status_flag_denies_it() {
+        let mut state = after(&[]);
+        state.set("autocommit", Value::Text("0".into()));
+        state.start(state.known.clone(), AUTOCOMMIT);
+        state.note(&OkPacket::parse(OK).unwrap(), &Effects::default());
+        state.detach().unwrap();
+        assert_eq!(state.known.get("autocommit"), b"0");
     }
 
     #[test]

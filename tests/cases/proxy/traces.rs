@@ -31,6 +31,12 @@ fn login_leaves_no_lock_and_a_session_moves_unless_the_dry_run_has_counted_it() 
         let rows = value(&mut idle, "SELECT COUNT(*) FROM t WHERE id = CONNECTION_ID()");
         assert_eq!(rows == "1", sql.contains("INSERT"), "{sql}");
     }
+    // MySQL's status flag then still says that autocommit is on.
+    db1.sql(&format!("{}; SET GLOBAL autocommit = OFF", init(""))).unwrap();
+    let mut manual = session(&lab, &[]);
+    assert_eq!(db1.sql_value(LOCKS).unwrap(), "0");
+    assert_eq!(value(&mut manual, "SELECT @@autocommit"), "0");
+    db1.sql("SET GLOBAL autocommit = ON").unwrap();
     db1.sql(&init("SET TRANSACTION READ ONLY")).unwrap();
     let said = error(&mut session(&lab, &[]), "INSERT INTO t (id) VALUES (1)");
     assert!(said.contains("READ ONLY"), "{said}");
