@@ -117,7 +117,6 @@ impl Post {
         password: Option<&SecretString>,
     ) -> Result<Transport, String> {
         let parameters = || {
-            crate::tls::use_ring();
             let trusted = self.authorities.iter().cloned();
             let builder = TlsParameters::builder(mail.host.clone());
             let builder = trusted.fold(builder, |it, authority| it.add_root_certificate(authority));

@@ -22,6 +22,8 @@ impl Office {
         let tls = dir.path().join("tls");
         crate::tls::init(&tls, &[("mx".into(), vec!["127.0.0.1".into()])]).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        // The lab would choose a provider that checks no server's key, for all tests of this process.
+        crate::tls::use_ring();
         let server = Smtp::serve(listener, (&tls.join("mx.pem"), &tls.join("mx.key")), manner);
         let authority = Certificate::from_pem(&std::fs::read(tls.join("ca.pem")).unwrap()).unwrap();
         Self { server, post: Post { authorities: vec![authority] } }

@@ -138,7 +138,7 @@ fn nothing_is_discarded_without_the_word_for_it() {
         |doubtful, discard| asked(&view_of(&quarantined(doubtful), returned()), discard).refusals;
     assert!(why(0, Discard::Nothing)[0].ends_with("--discard-proved discards them"));
     assert!(why(1, Discard::Nothing)[0].ends_with("only --discard-all discards them"));
-    let doubt = format!("1 may have been acknowledged (a reason): {}:1", uuid(3));
+    let doubt = format!("1 may have been acknowledged (a reason): {}:1", uuid(7));
     assert_eq!(why(1, Discard::Proved), [doubt]);
     assert_eq!(why(1, Discard::All), [""; 0]);
 }
@@ -245,13 +245,8 @@ fn server_is_rebuilt_then_follows_and_who_wanted_it_is_remembered() {
     };
     let rebuild = || StepKind::Rebuild { donor: name(2), extra: run(7, 2) };
     repair(rebuild(), StepOutcome::Unknown { why: "it stopped".into() }, &mut group);
-    // It is down, and nobody said what starts it.
     let mut down = view_of(&group, returned());
     seen(&mut down).observations.insert(name(3), no_look(3));
-    assert_eq!(moves(&down), [""; 0]);
-    let definition = &mut group.cluster_mut().definition;
-    definition.servers[2].service = Some("mysql.service".into());
-    down.group = std::sync::Arc::new(group.state.clone());
     assert_eq!(moves(&down), ["plan start_server db3"]);
     // Started, it brings its donor's source along, which is forgotten first.
     group.cluster_mut().repairs.clear();

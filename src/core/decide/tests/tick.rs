@@ -140,7 +140,7 @@ fn request_during_an_attempt_is_refused_at_once() {
     let mut group = Group::adopted();
     group.open();
     let mut view = bereft_view(&group);
-    seen(&mut view).request = Some(request());
+    seen(&mut view).request = Some(OperatorRequest { asserted_dead: false, ..request() });
     seen(&mut view).progress_at = NOW;
     let said = moves(&view).into_iter().find(|each| each.starts_with("say"));
     let refused =
