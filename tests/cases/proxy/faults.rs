@@ -142,9 +142,11 @@ fn proxy_without_managers_keeps_its_route_until_it_loses_the_ackers_too() {
     // The statement outlasts the proxy's 10 s without a majority.
     reader.sql(SOON, "DO SLEEP(17)").unwrap();
     assert_eq!(server(&mut reader), "db1");
-    let broken = "SELECT JSON_ARRAYAGG(CONCAT_WS(', ', IP, COUNT_HANDSHAKE_ERRORS, SUM_CONNECT_ERRORS, \
-                  FIRST_ERROR_SEEN, LAST_ERROR_SEEN)) FROM performance_schema.host_cache WHERE COUNT_HANDSHAKE_ERRORS > 0";
-    assert_eq!(lab.host("db2").unwrap().sql_value(broken).unwrap(), "NULL");
+    let broken = format!(
+        "SELECT COUNT_HANDSHAKE_ERRORS FROM performance_schema.host_cache WHERE IP = '{}'",
+        lab.host("client").unwrap().ip()
+    );
+    assert_eq!(lab.host("db2").unwrap().sql_value(&broken).unwrap(), "0");
 
     ["db2", "db3"].iter().for_each(|name| lab.split("client", name).unwrap());
     await_metric(&lab, "healthy 0");

@@ -583,7 +583,7 @@ impl<'a> Group<'a> {
             args.first(),
             Some(&("tls" | "manager" | "--help" | "version" | "grants" | "init" | "join"))
         );
-        if !is_local {
+        if !is_local || args.starts_with(&["tls", "revoke"]) {
             all.extend(["--managers".into(), managers.into()]);
             let tls = self.dir().join("tls");
             if self.spec.is_tls {
