@@ -198,6 +198,33 @@ fn primary_is_rewound_after_a_reboot_without_its_error_log_and_after_a_partition
 }
 
 #[test]
+fn primary_that_its_guard_has_closed_is_rewound_although_ssh_returns_after_mysqld() {
+    with_cluster(&[], |lab, group, _| {
+        let db1 = lab.host("db1").unwrap();
+        let _guard = group.guard("db1", &["--lease", "10", "--state-dir", "/srv/guard"]).unwrap();
+        let log = group.guard_log("db1");
+        stand::wait("a lease", || {
+            std::fs::read_to_string(&log).unwrap_or_default().contains("the lease is granted")
+        });
+        with_waiting(lab, &db1, &insert(2), || lab.isolate("db1").unwrap());
+        stand::wait("the guard", || {
+            db1.sql_value("SELECT @@offline_mode").is_ok_and(|it| it == "1")
+        });
+        shell(
+            &db1,
+            "nft 'add table inet late; add chain inet late in { type filter hook input priority 0; }; \
+             add rule inet late in tcp dport 22 drop'",
+        );
+        replaced(lab, group, "db1");
+        let is_fencing = |it: &Value| it["repairs"].to_string().contains("\"fence\"");
+        group.wait_cluster("a try of the fence", SOON, is_fencing).unwrap();
+        shell(&db1, "nft delete table inet late");
+        healed_by(lab, group, "rewind");
+        assert!(!has_row(&db1, 2));
+    });
+}
+
+#[test]
 fn crashed_primary_starts_without_its_managers_and_at_once_if_they_keep_it() {
     with_cluster(&[], |lab, group, _| {
         let db1 = lab.host("db1").unwrap();

@@ -276,7 +276,8 @@ pub(crate) fn needs_kill(case: Case<'_>, server: &ServerName, facts: &ServerFact
     case.cluster.definition.policy.heal
         && case.cluster.pause.is_none()
         && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.waiting > 0)
-        && !matches!(case.seen.logins.get(server), Some(Err(_)))
+        // After a partition, mysqld answers before the next SSH login. A server that its guard has closed can wait for that.
+        && (facts.offline || !matches!(case.seen.logins.get(server), Some(Err(_))))
         && !case.cluster.repairs.get(server).is_some_and(has_failed)
         && applies(case, server).is_some()
 }
