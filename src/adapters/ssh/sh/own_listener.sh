@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2086,SC3013
+# shellcheck shell=sh disable=SC2154,SC2086,SC3013,SC2093
 # Connects to the socket on which this host's own mysqld listens. Any user can listen on the port of a stopped mysqld, so the
 # process must have a user that may run one.
 PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:$PATH
