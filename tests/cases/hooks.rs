@@ -107,7 +107,7 @@ fn script_gets_the_password_unseen_and_another_program_is_refused() {
     fs::write(wrapper.with_extension("pl"), perl).unwrap();
     let table = |name| format!("[[hook]]\nname = \"{name}\"\nmha = \"master_ip_online_change\"\n");
     hook(&group, &table("change"));
-    group.expect("m1", &["switchover", "app1", "--to", "db2", "--yes"]).unwrap();
+    super::switchover::switched(&group, &["--to", "db2"]);
     let lines = lines(&told);
     let password = lines[0].strip_prefix("--new_master_password=").unwrap();
     assert!(lines.iter().any(|it| it.contains("change.pl --command=stop")), "{lines:?}");
