@@ -216,7 +216,7 @@ fn primary_that_its_guard_has_closed_is_rewound_although_ssh_returns_after_mysql
              add rule inet late in tcp dport 22 drop'",
         );
         replaced(lab, group, "db1");
-        let is_fencing = |it: &Value| it["repairs"].to_string().contains("\"fence\"");
+        let is_fencing = |it: &Value| it["chores"].to_string().contains("\"fence\"");
         group.wait_cluster("a try of the fence", SOON, is_fencing).unwrap();
         shell(&db1, "nft delete table inet late");
         healed_by(lab, group, "rewind");
