@@ -248,7 +248,7 @@ fn play(lab: &Lab) {
             ["switchover", "crash"][round],
             variables.len()
         );
-        assert!(moved > [PROGRAMS / 2, 0][round]);
+        assert!(moved > PROGRAMS / [2, 10][round]);
     }
 }
 
