@@ -199,6 +199,9 @@ pub struct ManagerDocument {
     /// Microseconds since it last answered the leader; missing: it has not answered, this is unknown, or it is the
     /// leader.
     pub heard_us: Option<u64>,
+    /// The URL of its web page; missing: it serves none to other hosts, or this is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page_url: Option<String>,
     /// When its certificate or the authority expires, in seconds since 1970; missing: not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate_expires_s: Option<u64>,

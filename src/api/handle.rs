@@ -58,6 +58,11 @@ pub trait ManagerHandle: Send + Sync + 'static {
         BTreeMap::new()
     }
 
+    /// The URL of each manager's web page. Must not wait.
+    fn pages(&self) -> BTreeMap<u64, String> {
+        BTreeMap::new()
+    }
+
     /// Who leads, as far as it knows. Must not wait.
     fn leader(&self) -> Option<conclave_raft::Leader>;
 

@@ -39,6 +39,8 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// The service that other managers call.
 pub struct Booth {
     keyring: Option<Keyring>,
+    /// See [`super::pages::listener`].
+    http: String,
     node: Node,
     live: Live,
 }
@@ -46,15 +48,16 @@ pub struct Booth {
 impl Booth {
     /// The service, ready to be served.
     pub fn service(node: Node, live: Live) -> BallotsServer<Self> {
-        Self::with_keyring(node, live, None)
+        Self::with_keyring(node, live, None, String::new())
     }
 
     pub(super) fn with_keyring(
         node: Node,
         live: Live,
         keyring: Option<Keyring>,
+        http: String,
     ) -> BallotsServer<Self> {
-        BallotsServer::new(Self { keyring, node, live })
+        BallotsServer::new(Self { keyring, http, node, live })
     }
 
     fn check(&self, group: &[u8], target: u64) -> Result<(), Status> {
@@ -105,9 +108,8 @@ impl Ballots for Booth {
         _: Request<pb::CertificateRequest>,
     ) -> Result<Response<pb::CertificateReply>, Status> {
         let own = self.keyring.as_ref().map(Keyring::holder);
-        let reply =
-            own.map(|it| pb::CertificateReply { expires_s: it.expires_s, sha256: it.sha256 });
-        Ok(Response::new(reply.unwrap_or_default()))
+        let (expires_s, sha256) = own.map(|it| (it.expires_s, it.sha256)).unwrap_or_default();
+        Ok(Response::new(pb::CertificateReply { expires_s, sha256, http: self.http.clone() }))
     }
 
     async fn ask_all(
@@ -165,7 +167,7 @@ impl Booths {
         Some(client)
     }
 
-    /// Asks another manager about its certificate.
+    /// Asks another manager about its certificate and its web page.
     pub(super) async fn certificate(&self, addr: &str) -> Option<pb::CertificateReply> {
         let mut client = self.client(addr)?;
         let answer = timeout(PATIENCE, client.certificate(pb::CertificateRequest {})).await;

@@ -23,6 +23,7 @@ use super::{
     inspect::Inspector,
     live::{self, Live},
     logins::Logins,
+    pages::Pages,
     ports,
     takeover::Takeover,
 };
@@ -53,6 +54,7 @@ pub struct Office {
     remote: Arc<SshPort>,
     hooks: HookPort,
     certificates: Certificates,
+    pages: Pages,
     cut_off: Option<CutOff>,
     /// When the last round of confirmations began that ended well.
     confirmed: Mutex<Option<Mono>>,
@@ -83,6 +85,7 @@ impl Office {
             remote,
             hooks,
             certificates: Certificates::default(),
+            pages: Pages::default(),
             cut_off: None,
             confirmed: Mutex::default(),
         }
@@ -90,6 +93,10 @@ impl Office {
 
     pub(super) fn with_certificates(self, certificates: Certificates) -> Self {
         Self { certificates, ..self }
+    }
+
+    pub(super) fn with_pages(self, pages: Pages) -> Self {
+        Self { pages, ..self }
     }
 
     /// Proxies follow the same policy as the checks of load balancers.
@@ -131,6 +138,10 @@ impl ManagerHandle for Office {
 
     fn raft(&self) -> conclave_raft::Status {
         self.node.status()
+    }
+
+    fn pages(&self) -> BTreeMap<u64, String> {
+        self.pages.all()
     }
 
     fn certificates(&self) -> BTreeMap<u64, ManagerCertificate> {

@@ -26,6 +26,7 @@ mod logins;
 pub mod mail;
 pub mod notify;
 pub mod pace;
+mod pages;
 mod ping;
 mod poll;
 pub mod ports;
@@ -159,7 +160,8 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
         .with_cut_off(config.http.as_ref().filter(|it| it.is_cut_off_set).map(|it| it.cut_off));
     let caller = node.clone();
     let peers = Arc::new(api::grpc::GrpcPeers::new(move || caller.tls()));
-    let handle = Arc::new(handle.with_certificates(certificates.clone()));
+    let pages = pages::Pages::default();
+    let handle = Arc::new(handle.with_certificates(certificates.clone()).with_pages(pages.clone()));
     let service = Service::new(handle.clone(), peers);
     let world = world.with_performer(task::performer(service.clone()));
     let (stopper, stop) = watch::channel(false);
@@ -190,6 +192,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     // These tasks end when the set is dropped.
     let mut background = JoinSet::new();
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
+    background.spawn(pages.collect(node.clone(), booths.clone()));
     background.spawn(certificates::log_expiry(keyring.clone()));
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
     background.spawn(logins.run());
@@ -206,7 +209,9 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     if let Some(http) = http {
         http.serve(service.clone(), keyring.clone(), stop.clone())?;
     }
-    let serving = tokio::spawn(serve::grpc(listener, keyring, (node.clone(), live), service, stop));
+    let page = pages::listener(config.http.as_ref(), keyring.is_some());
+    let serving =
+        tokio::spawn(serve::grpc(listener, keyring, (node.clone(), live, page), service, stop));
     tracing::info!(manager = node.id(), rack = %config.rack, listen = %config.listen, "running");
 
     let unit = notify::Service::ready();

@@ -17,7 +17,7 @@ const HANDSHAKES: usize = 4096;
 pub(super) async fn grpc(
     listener: TcpIncoming,
     keyring: Option<Keyring>,
-    (node, live): (Node, Live),
+    (node, live, http): (Node, Live, String),
     service: Service<Office>,
     mut stop: watch::Receiver<bool>,
 ) -> Result<(), tonic::transport::Error> {
@@ -27,7 +27,7 @@ pub(super) async fn grpc(
         true => operator::only_managers(operator::unless_revoked(request, &state.borrow())?),
         false => Ok(request),
     };
-    let booth = Booth::with_keyring(node.clone(), live, keyring.clone());
+    let booth = Booth::with_keyring(node.clone(), live, keyring.clone(), http);
     let router = conclave_raft::server(None)?
         .add_service(InterceptedService::new(node.service(), only_managers.clone()))
         .add_service(InterceptedService::new(booth, only_managers))

@@ -70,6 +70,7 @@ fn manager(raft: &Status, id: u64, node: &MemberNode, is_voter: bool) -> Manager
             true => raft.last_log,
             false => follower.and_then(|follower| follower.matched),
         },
+        page_url: None,
         certificate_expires_s: None,
         probe_stretch: None,
         probe_delay_us: None,

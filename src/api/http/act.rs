@@ -329,6 +329,7 @@ async fn change<D: ManagerHandle>(
 ) -> Result<Json<Changed>, HttpError> {
     let mut warnings = Vec::new();
     if dry_run {
+        site.service.catch_up().await?;
         site.service.dry_run(&caller.asker, &call)?;
         if let Call::Drain(DrainRequest { cluster, server, is_over: false, .. }) = call {
             let ask = JobRequest {

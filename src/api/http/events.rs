@@ -81,6 +81,8 @@ fn summary(cluster: &ClusterDocument) -> serde_json::Value {
         "stage": cluster.attempt.as_ref().map(|it| &it.stage),
         "forecasts": cluster.forecasts.iter().map(|it| json!({"code": it.code, "to": it.to, "possible_loss": it.possible_loss, "awaits_probes": it.awaits_probes})).collect::<Vec<_>>(),
         "servers": cluster.servers.iter().map(|it| format!("{} {}", it.name, it.address)).collect::<Vec<_>>(),
+        "states": cluster.servers.iter().map(|it| format!("{} {}", it.role, it.state_short.as_ref().unwrap_or(&it.state))).collect::<Vec<_>>(),
+        "paused": cluster.paused,
         "headline": cluster.headline,
         "protection": cluster.protection,
         "reason": problems.or(refusal).map(|it| &it.sentence),

@@ -7,6 +7,7 @@
 
 mod act;
 mod auth;
+mod basis;
 mod checks;
 mod error;
 mod events;

@@ -10,13 +10,14 @@ use super::{checks, error::HttpError};
 /// The paths that need no token.
 const PUBLIC: [&str; 4] = ["/livez", "/readyz", checks::PRIMARY, checks::REPLICA];
 
-const ERRORS: [(&str, &str); 11] = [
+const ERRORS: [(&str, &str); 12] = [
     ("400", "An argument is wrong."),
     ("401", "The token or certificate is missing, expired or revoked."),
     ("403", "The role is too low, or another site's page sent the request."),
     ("404", "The cluster, server or report does not exist."),
     ("408", "The body did not arrive in time."),
     ("409", "The request is refused in the present state, or the attempt was undone."),
+    ("412", "The cluster has changed since the dry run whose ETag is in the header If-Match."),
     ("413", "The body is too large."),
     ("415", "The body is not JSON."),
     ("429", "The client makes too many requests."),

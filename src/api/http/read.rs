@@ -62,6 +62,8 @@ pub(super) struct Identity {
     name: String,
     /// `viewer`, `operator` or `admin`.
     role: &'static str,
+    /// The id of the manager that answers.
+    manager: u64,
 }
 
 pub(super) fn json(body: impl Into<Bytes>) -> Response {
@@ -165,7 +167,8 @@ pub(super) async fn identity<D: ManagerHandle>(
 ) -> Result<Json<Identity>, HttpError> {
     site.service.authorize(&caller.asker, &Call::Status(StatusRequest::default()))?;
     let role = if let Rights::Role(role) = caller.asker.rights { role } else { Role::Admin };
-    Ok(Json(Identity { name: caller.asker.name, role: role.as_str() }))
+    let manager = site.service.handle().me();
+    Ok(Json(Identity { name: caller.asker.name, role: role.as_str(), manager }))
 }
 
 pub(super) async fn live() -> &'static str {

@@ -6,13 +6,14 @@ use axum::{
     Router,
     handler::Handler,
     http::StatusCode,
+    middleware::from_fn_with_state,
     routing::{get, post},
 };
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 
 use super::{
-    Site, act, checks,
+    Site, act, basis, checks,
     error::HttpError,
     events, metrics,
     openapi::{Operation, Spec},
@@ -31,6 +32,7 @@ use crate::api::{
 struct Table<D> {
     router: Router<Arc<Site<D>>>,
     spec: Spec,
+    site: Arc<Site<D>>,
 }
 
 impl<D: ManagerHandle> Table<D> {
@@ -52,7 +54,9 @@ impl<D: ManagerHandle> Table<D> {
         (body, answer): (Value, Value),
         handler: impl Handler<T, Arc<Site<D>>>,
     ) {
-        self.router = std::mem::take(&mut self.router).route(path, post(handler));
+        let basis = from_fn_with_state(self.site.clone(), basis::check::<D>);
+        let route = post(handler).route_layer(basis);
+        self.router = std::mem::take(&mut self.router).route(path, route);
         self.spec.add(Operation { path, summary, body: Some(body), answer });
     }
 
@@ -62,7 +66,7 @@ impl<D: ManagerHandle> Table<D> {
 }
 
 pub(super) fn router<D: ManagerHandle>(site: Arc<Site<D>>) -> Router {
-    let mut api = Table { router: page::router(), spec: Spec::new() };
+    let mut api = Table { router: page::router(), spec: Spec::new(), site: site.clone() };
     let text = |kind: &str| json!({kind: {"schema": {"type": "string"}}});
     api.get("/livez", "Answers while the process runs", text("text/plain"), read::live);
     api.get(

@@ -220,6 +220,11 @@ impl<D: ManagerHandle> Follow<D> {
 
     fn give_up(&mut self) {
         self.is_over = true;
+        // The other managers may have begun the attempt without this one. A stream without an end has no outcome.
+        if self.handle.leader().is_none() {
+            self.say("this manager has lost its leader, so the outcome is unknown");
+            return;
+        }
         let sentence = match self.answers {
             Some(_) => "no leader answered in time; conclave status and conclave explain show why",
             None => "nothing was done",

@@ -58,6 +58,10 @@ impl<D: ManagerHandle> Service<D> {
         let mut status = build::status_with(group, clusters.collect(), notice);
         self.add_expiries(&mut status);
         self.add_pacing(&mut status);
+        let mut pages = self.handle.pages();
+        for manager in &mut status.group.managers {
+            manager.page_url = pages.remove(&manager.id);
+        }
         document(&status, status.exit_code)
     }
 

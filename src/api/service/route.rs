@@ -130,6 +130,21 @@ impl<D: ManagerHandle> Service<D> {
         })
     }
 
+    /// Waits until this manager's copy of the replicated state has every change that was committed before this call.
+    ///
+    /// # Errors
+    /// No leader with a majority has answered.
+    pub async fn catch_up(&self) -> Result<(), ApiError> {
+        let deadline = Instant::now() + PATIENCE;
+        while !self.handle.catch_up(PATIENCE / 2).await {
+            if Instant::now() >= deadline {
+                return Err(ApiError::unavailable(self.no_leader(None)));
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
     /// Whether this manager has had recent contact with a leader, or leads and reaches a majority.
     pub fn has_leader(&self) -> bool {
         self.handle.leader().is_some_and(|it| it.id != self.handle.me() || self.hears_quorum())
