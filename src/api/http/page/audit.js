@@ -1,6 +1,8 @@
 // The audit log, newest entry first.
 
-import { api, badge, el, note, show, time } from "./base.js";
+import { explain, get } from "./api.js";
+import { badge, note, time } from "./base.js";
+import { el, show } from "./dom.js";
 
 // The log is read again at most this often.
 const REFRESH_MS = 5000;
@@ -13,23 +15,23 @@ export function auditView() {
   function redraw() {
     const cells = (it) => [time(it.wall_ms), it.by, it.action, it.cluster, it.details];
     const found = entries.filter((it) => cells(it).join(" ").toLowerCase().includes(filter.value.trim().toLowerCase()));
-    const row = (it) => el("tr", {}, [...cells(it), it.error && [badge("critical", "failed"), " ", it.error]].map((cell) => el("td", {}, cell)));
-    show(rows, found.length ? found.map(row) : el("tr", {}, el("td", { class: "muted" }, "No entries.")));
+    const row = (it) => el("tr", { "data-key": it.number }, [...cells(it), it.error && [badge("critical", "failed"), " ", it.error]].map((cell) => el("td", {}, cell)));
+    show(rows, found.length ? found.map(row) : el("tr", {}, el("td", { class: "muted" }, entries.length ? "No entry matches." : "No entries.")));
   }
 
   async function update() {
     if (performance.now() - readAt < REFRESH_MS) return;
     readAt = performance.now();
     try {
-      entries = (await api("v1/audit")).entries.sort((a, b) => b.number - a.number);
+      entries = (await get("v1/audit")).entries.sort((a, b) => b.number - a.number);
       show(notes);
       redraw();
     } catch (error) {
-      show(notes, note("critical", error.message));
+      show(notes, note("critical", explain(error)));
     }
   }
 
   const head = el("tr", {}, ["Time", "Operator", "Action", "Cluster", "Details", "Error"].map((it) => el("th", {}, it)));
-  const table = el("section", { class: "scroll" }, el("table", {}, el("thead", {}, head), rows));
+  const table = el("section", { class: "scroll" }, el("table", { class: "stacked log" }, el("thead", {}, head), rows));
   return { element: el("div", {}, el("div", { class: "title" }, el("h1", {}, "Audit log"), filter), notes, table), update };
 }

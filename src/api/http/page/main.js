@@ -1,45 +1,52 @@
 // Chooses the view by the URL's fragment, and keeps it fed with the status.
 
+import { ApiError, get, listen } from "./api.js";
 import { auditView } from "./audit.js";
-import { api, ApiError, el, listen, note, show } from "./base.js";
+import { note } from "./base.js";
 import { clusterView } from "./cluster.js";
+import { closeDialog, tellDialog } from "./dialog.js";
+import { el, show } from "./dom.js";
+import { banner, Evidence, groupLine } from "./evidence.js";
 import { overview } from "./overview.js";
 
-const main = document.querySelector("main");
-const connection = document.querySelector("#connection");
-const signIn = document.querySelector("#sign-in");
+const [main, connection, signIn, identity, managers] = ["main", "#connection", "#sign-in", "#identity", "#managers"].map((it) => document.querySelector(it));
 const session = { role: "viewer" };
+const evidence = new Evidence();
 let running;
-// The pages of the other managers, at the same port.
-let others = [];
+let view;
 
-function showGroup({ managers, leader }) {
-  others = managers.filter((it) => it.role !== "silent").map((it) => it.address.replace(/:\d+$/, "")).filter((host) => host !== location.hostname);
-  const silent = managers.filter((manager) => manager.role === "silent").length;
-  const count = `${managers.length} managers${silent ? `, ${silent} silent` : ""}`;
-  show(document.querySelector("#managers"), leader ? `${count}, manager ${leader} leads` : `${count}, no leader`);
+function redraw() {
+  if (!view) return;
+  const status = evidence.status();
+  connection.hidden = !status.doubt;
+  show(connection, status.doubt && banner(status, evidence.links(session.manager)));
+  show(managers, groupLine(status));
+  if (status.clusters) view.update(status);
+  tellDialog(status);
 }
 
-function setConnected(isConnected) {
-  connection.hidden = isConnected;
-  const link = (host) => [" ", el("a", { href: `${location.protocol}//${host}${location.port && `:${location.port}`}/${location.hash}` }, host)];
-  show(connection, !isConnected && ["This manager does not answer, so the page is out of date. Trying again.",
-    others.length > 0 && " Other managers:", others.map(link)]);
-  main.classList.toggle("stale", !isConnected);
+function replaceView(...content) {
+  running.abort();
+  view = undefined;
+  connection.hidden = true;
+  closeDialog();
+  show(managers);
+  main.replaceChildren(...content);
 }
 
 function askForToken() {
-  running.abort();
-  setConnected(true);
   const wasRefused = sessionStorage.getItem("token") !== null;
   sessionStorage.removeItem("token");
+  session.role = "viewer";
+  show(identity);
+  signIn.hidden = true;
   const input = el("input", { type: "password", name: "token", autocomplete: "off", pattern: " *[!-~]+ *" });
   const onsubmit = (event) => {
     event.preventDefault();
     if (input.value.trim()) sessionStorage.setItem("token", input.value.trim());
     start();
   };
-  main.replaceChildren(
+  replaceView(
     el("section", {}, el("h1", {}, "Sign in"),
       wasRefused && el("p", { role: "alert" }, note("critical", "The token is unknown, revoked or expired.")),
       el("p", { class: "muted" }, "An admin makes a token with: conclave token create NAME --role viewer"),
@@ -48,53 +55,60 @@ function askForToken() {
   input.focus();
 }
 
-async function identify() {
-  const { name, role } = await api("v1/identity");
-  session.role = role;
-  show(document.querySelector("#identity"), `${name} (${role})`);
+// Behind a relay, each connection may lead to another manager.
+async function identify(signal) {
+  const found = await get("v1/identity").catch(() => null);
+  if (!found || signal.aborted) return;
+  Object.assign(session, found);
+  show(identity, `${found.name} (${found.role})`);
   signIn.textContent = sessionStorage.getItem("token") ? "Sign out" : "Sign in";
   signIn.hidden = false;
+  redraw();
 }
 
 async function start() {
   running?.abort();
   const { signal } = (running = new AbortController());
   const name = new URLSearchParams(location.hash.slice(2)).get("cluster");
-  const view = name ? clusterView(name, session) : location.hash === "#/audit" ? auditView() : overview();
+  view = name ? clusterView(name, session) : location.hash === "#/audit" ? auditView() : overview();
   document.title = name ? `${name} · Conclave` : "Conclave";
+  closeDialog();
+  evidence.restart();
   main.replaceChildren(view.element);
+  const query = new URLSearchParams(name ? { cluster: name } : { summary: true });
   while (!signal.aborted) {
     // A browser allows six connections to one host, so a hidden tab gives up its stream.
     if (document.hidden) await new Promise((resume) => document.addEventListener("visibilitychange", resume, { once: true }));
+    if (signal.aborted) return;
     const hidden = new AbortController();
     document.addEventListener("visibilitychange", () => hidden.abort(), { once: true, signal });
     try {
-      const query = new URLSearchParams(name ? { cluster: name } : { summary: true });
-      const feed = listen(`v1/events?${query}`, AbortSignal.any([signal, hidden.signal]), (status) => {
-        setConnected(true);
-        showGroup(status.group);
-        view.update(status);
+      identify(signal);
+      await listen(`v1/events?${query}`, AbortSignal.any([signal, hidden.signal]), (status) => {
+        evidence.take(status);
+        redraw();
         if (performance.getEntriesByName("shown").length === 0) performance.mark("shown");
       });
-      await Promise.all([identify().then(() => view.redraw?.(), () => {}), feed]);
     } catch (error) {
       if (signal.aborted || hidden.signal.aborted) continue;
       if (error.status === 401) return askForToken();
-      if (error instanceof ApiError && error.status < 429) return main.replaceChildren(note("critical", error.message));
-      setConnected(false);
+      if (error instanceof ApiError && error.status < 429) return replaceView(note("critical", error.message));
     }
+    evidence.lose();
+    redraw();
     await new Promise((resume) => setTimeout(resume, 1000));
   }
 }
 
 signIn.addEventListener("click", () => {
   sessionStorage.removeItem("token");
-  show(document.querySelector("#identity"));
-  signIn.hidden = true;
   askForToken();
 });
 addEventListener("hashchange", () => {
   start();
   main.focus();
 });
+// A frozen manager and a cut network send nothing, not even an error.
+setInterval(() => evidence.expire() && redraw(), 250);
+document.addEventListener("visibilitychange", () => evidence.expire() && redraw());
 start();
