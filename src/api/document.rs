@@ -468,10 +468,13 @@ pub struct ExtraDocument {
 }
 
 /// A copy of a server's errant transactions.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SavedDocument {
-    /// Directory on the server's own host.
+    /// Directory on the server's own host, or on the host of `manager`.
     pub path: String,
+    /// The ID of the manager that has the directory, if the server has no `ssh` login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manager: Option<u64>,
     /// SHA-256 of its `SHA256SUMS`.
     pub sha256: String,
 }

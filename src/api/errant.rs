@@ -1,6 +1,6 @@
 //! Lists the errant transactions of a cluster's replicas, and resolves them by empty transactions on the primary.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use conclave_core::{
     decide::{
@@ -14,8 +14,15 @@ use conclave_core::{
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::{document::FORMAT, pb::ErrantRequest};
-use crate::{adapters::mysql::MysqlPort, clock::SystemClock};
+use super::{
+    build,
+    document::{FORMAT, SavedDocument},
+    pb::ErrantRequest,
+};
+use crate::{
+    adapters::mysql::{LoggedTransaction, MysqlPort, saved},
+    clock::SystemClock,
+};
 
 /// Time for a probe, for reading the binary logs, and for committing the empty transactions.
 const PROBE: Duration = Duration::from_secs(2);
@@ -59,6 +66,9 @@ pub struct ErrantServer {
     pub transactions: Vec<ErrantTransaction>,
     /// Why the server or its binary log could not be read.
     pub trouble: Option<String>,
+    /// The managers' copy of its errant transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<SavedDocument>,
 }
 
 /// One errant transaction.
@@ -72,6 +82,23 @@ pub struct ErrantTransaction {
     pub position: u64,
     /// Its first statements, without passwords.
     pub statements: Vec<String>,
+}
+
+impl From<LoggedTransaction> for ErrantTransaction {
+    fn from(LoggedTransaction { gtid, file, position, statements }: LoggedTransaction) -> Self {
+        Self { gtid, file, position, statements }
+    }
+}
+
+/// The transactions in a folder that a leader has saved, or in a binlog file.
+///
+/// # Errors
+/// The file cannot be read, or is damaged.
+pub fn of_saved(path: &Path) -> Result<ErrantServer, String> {
+    let name = path.display().to_string();
+    let (all, first) = saved::list(path, SHOWN).map_err(|error| format!("{name}: {error}"))?;
+    let (gtids, transactions) = (all.to_string(), first.into_iter().map(Into::into).collect());
+    Ok(ErrantServer { name, gtids, count: all.count(), transactions, ..ErrantServer::default() })
 }
 
 /// Answers a request with fresh probes. MariaDB has no empty transactions: there the caller must record the accepted
@@ -135,7 +162,11 @@ pub async fn answer(
         .zip(probes)
         .zip(&sets)
         .map(|((place, facts), set)| describe(mysql, place, facts, (set, !is_injected)));
-    let servers = join_all(described).await.into_iter().flatten().collect();
+    let mut servers: Vec<ErrantServer> = join_all(described).await.into_iter().flatten().collect();
+    for server in &mut servers {
+        let extra = build::extra::of_server(cluster, &server.name.as_str().into());
+        server.saved = extra.and_then(|it| it.saved);
+    }
     if is_injected && all.is_exact() {
         let done =
             mysql.commit_empty(&primary, &errant::each(&all), SystemClock.after(COMMIT)).await;
@@ -189,15 +220,7 @@ async fn describe(
     let logged = set.common(&facts.executed).minus(&facts.purged);
     if with_statements && !set.is_of_places() && !logged.is_empty() {
         match mysql.transactions(place, (&logged, SHOWN), SystemClock.after(READ)).await {
-            Ok(found) => {
-                let found = found.into_iter().map(|it| ErrantTransaction {
-                    gtid: it.gtid,
-                    file: it.file,
-                    position: it.position,
-                    statements: it.statements,
-                });
-                server.transactions = found.collect();
-            }
+            Ok(found) => server.transactions = found.into_iter().map(Into::into).collect(),
             Err(error) => {
                 let tool =
                     if set.is_exact() { "mysqlbinlog --include-gtids" } else { "mariadb-binlog" };

@@ -7,7 +7,7 @@ use super::{
     reach::{Reach, caller, read, tell},
 };
 use crate::api::{
-    errant::{self, ErrantDocument},
+    errant::{self, ErrantDocument, ErrantServer},
     pb::{ErrantRequest, admin_client::AdminClient},
 };
 use conclave_core::model::GtidSet;
@@ -28,11 +28,12 @@ Examples:
   conclave errant app1                              list them
   conclave errant app1 --inject-empty               dry run
   conclave errant app1 --server db3 --inject-empty --yes
-  conclave errant --conf /etc/app1.cnf              with an MHA file, and without managers"
+  conclave errant --conf /etc/app1.cnf              with an MHA file, and without managers
+  conclave errant --saved FOLDER                    on a manager: read a copy that it has saved"
 )]
 pub struct Args {
     /// The cluster
-    #[arg(required_unless_present = "conf", conflicts_with = "conf")]
+    #[arg(required_unless_present_any = ["conf", "saved"], conflicts_with = "conf")]
     cluster: Option<String>,
     /// Ask the servers of this MHA file directly
     #[arg(long, value_name = "FILE")]
@@ -40,6 +41,9 @@ pub struct Args {
     /// MHA's global file [default: /etc/masterha_default.cnf]
     #[arg(long, value_name = "FILE", requires = "conf")]
     global_conf: Option<PathBuf>,
+    /// List the transactions in a folder that a manager has saved; ask no server
+    #[arg(long, value_name = "FOLDER", conflicts_with_all = ["cluster", "conf", "server", "inject_empty"])]
+    saved: Option<PathBuf>,
     /// Only this replica
     #[arg(long)]
     server: Option<String>,
@@ -59,6 +63,9 @@ pub struct Args {
 
 pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     args.yes &= !args.dry_run;
+    if let Some(path) = &args.saved {
+        return show_saved(&errant::of_saved(path).map_err(Failure::refused)?, args.output);
+    }
     let direct = match &args.conf {
         Some(conf) => Some(compat::cluster_of(conf, args.global_conf.as_deref()).await?),
         None => None,
@@ -93,6 +100,28 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     Ok(u8::from(!is_resolved || !are_all_asked))
 }
 
+fn show_saved(saved: &ErrantServer, output: Output) -> Done {
+    match output {
+        Output::Json => {
+            println!("{}", serde_json::to_string_pretty(saved).map_err(Failure::refused)?)
+        }
+        Output::Table => {
+            println!("{} has {} transaction(s): {}", saved.name, saved.count, saved.gtids);
+            transactions(saved).iter().for_each(|line| println!("{line}"));
+        }
+    }
+    Ok(0)
+}
+
+fn transactions(server: &ErrantServer) -> Vec<String> {
+    let mut lines = Vec::new();
+    for it in &server.transactions {
+        lines.push(format!("  {} at {}:{}", it.gtid, it.file, it.position));
+        lines.extend(it.statements.iter().map(|statement| format!("    {statement}")));
+    }
+    lines
+}
+
 fn is_of_mariadb(found: &ErrantDocument) -> bool {
     found.gtids.parse::<GtidSet>().is_ok_and(|set| !set.is_exact())
 }
@@ -107,10 +136,8 @@ fn text(found: &ErrantDocument, is_asked: bool) -> String {
             }
             count => format!("{} has {count} errant transaction(s): {}", server.name, server.gtids),
         });
-        for it in &server.transactions {
-            lines.push(format!("  {} at {}:{}", it.gtid, it.file, it.position));
-            lines.extend(it.statements.iter().map(|statement| format!("    {statement}")));
-        }
+        lines.extend(transactions(server));
+        lines.extend(server.saved.iter().map(|it| format!("  saved {}", it.place())));
         lines.extend(
             (!server.purged.is_empty())
                 .then(|| format!("  purged from its binary log: {}", server.purged)),

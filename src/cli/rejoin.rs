@@ -5,7 +5,10 @@ use std::{
     time::Duration,
 };
 
-use conclave_core::model::{Discard, routine::Kind};
+use conclave_core::{
+    decide::rules::repair::rejoin::NOT_SAVED_YET,
+    model::{Discard, routine::Kind},
+};
 use tonic::transport::Channel;
 
 use super::job::{self, Job};
@@ -28,14 +31,18 @@ const LOOK: Duration = Duration::from_secs(1);
 /// After so many of them without progress, the command stops waiting.
 const IDLE_LOOKS: u32 = 10;
 
+/// So many of them wait for the managers to save the errant transactions.
+const SAVING_LOOKS: u32 = 20;
+
 /// Return a former primary to the cluster, or rebuild an errant or empty server
 ///
 /// A former primary that is down is rewound and started: the commits that no client saw are saved to
 /// files, and are cut from its binary log. A server without errant transactions becomes a replica of
 /// the primary. A server with errant transactions is rebuilt from a healthy server, with the clone
 /// plugin, mariadb-backup or the policy's rebuild_hook. That discards the errant transactions, so the
-/// managers first save them to files on the server's host. The server's old data stays on that host
-/// too. Without room or without SSH, only --discard-all overwrites it.
+/// managers first save them to files: on the server's host, or on the leader if the server has no ssh
+/// login. The server's old data stays on its host too. Without room or without SSH, only --discard-all
+/// overwrites it.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -94,12 +101,21 @@ async fn request(
         let ask = ask.clone();
         async move { there.rejoin(ask).await }
     };
-    let plan: RejoinDocument = read(&managers.ask(question).await?)?;
+    let mut plan: RejoinDocument = read(&managers.ask(question).await?)?;
+    // A server that has just started is still being examined.
+    for _ in 0..SAVING_LOOKS {
+        if args.dry_run || !plan.refusals.iter().any(|it| it == NOT_SAVED_YET) {
+            break;
+        }
+        tokio::time::sleep(LOOK).await;
+        plan = read(&managers.ask(question).await?)?;
+    }
     print!("{}", print::rejoin(&plan, Paint::of_stdout()));
     if args.dry_run || !plan.refusals.is_empty() {
         return Ok(Some(u8::from(!plan.refusals.is_empty())));
     }
     let is_saved = plan.extra.as_ref().map(|it| it.saved.is_some());
+    let saved = plan.extra.as_ref().and_then(|it| it.saved.clone());
     let extra = plan.extra.map(|extra| extra.gtids.set);
     if (extra.is_some() && extra != *approved
         || extra.is_none() && plan.rebuilds && stdin().is_terminal())
@@ -127,6 +143,9 @@ async fn request(
         };
         println!("the rejoin has started; it continues even if you stop this command");
         Job::routine(reach, &args.cluster, &job::argument(&kind)?).run(job::say).await?;
+        if let Some(saved) = saved {
+            println!("its discarded transactions are saved {}", safe(&saved.place()));
+        }
         println!("{} is a replica again", args.server);
         return Ok(Some(0));
     }

@@ -147,6 +147,7 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     let port = PublisherPort::new(secrets.clone());
     let witnesses = WitnessPort::new(keyring.clone(), secrets.clone(), mysql.clone());
     let world = world.with_publishers(port.clone()).with_witnesses(witnesses.clone());
+    let world = world.with_data_dir(config.data_dir.clone());
 
     let certificates = certificates::Certificates::new(keyring.clone());
     let handle = handle::Office::new(

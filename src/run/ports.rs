@@ -2,7 +2,7 @@
 
 use conclave_raft::Node;
 use futures::future::BoxFuture;
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use conclave_core::model::{
     Known, Micros, Trail,
@@ -108,6 +108,7 @@ pub struct World {
     witnesses: WitnessPort,
     live: Live,
     performer: Option<Performer>,
+    data_dir: Option<PathBuf>,
 }
 
 /// Makes the changes of routines. See [`Ports::perform`].
@@ -139,6 +140,7 @@ impl World {
             witnesses,
             log: Log { node, live: live.clone() },
             performer: None,
+            data_dir: None,
             live,
         }
     }
@@ -151,6 +153,11 @@ impl World {
 
     pub(super) fn with_performer(self, performer: Performer) -> Self {
         Self { performer: Some(performer), ..self }
+    }
+
+    /// The manager saves errant transactions below this directory.
+    pub(super) fn with_data_dir(self, data_dir: PathBuf) -> Self {
+        Self { data_dir: Some(data_dir), ..self }
     }
 
     pub(super) fn with_witnesses(self, witnesses: WitnessPort) -> Self {
@@ -275,6 +282,19 @@ impl Ports for World {
         patience: Micros,
     ) -> Result<Result<(Tail, Trail), Miss>, PortError> {
         self.remote.read_tail(place, known, patience).await
+    }
+
+    async fn save_errant(
+        &self,
+        from: (&Place, &str),
+        wanted: &GtidSet,
+    ) -> Result<String, PortError> {
+        let missing = || PortError::not_done(Trouble::Local, "this manager has no data directory");
+        let data_dir = self.data_dir.as_ref().ok_or_else(missing)?;
+        let saved = Box::pin(self.mysql.save_errant(from, wanted, data_dir)).await?;
+        let (cluster, server) = (&from.0.cluster, &from.0.server.name);
+        tracing::info!(%cluster, "the errant transactions of {server} are saved in {}", saved.path);
+        Ok(saved.line_of(conclave_core::model::ManagerId(self.log.node.id())))
     }
 
     async fn cloned(&self, place: &Place, deadline: Mono) -> Option<(u64, u64)> {

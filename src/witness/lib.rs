@@ -8,6 +8,7 @@
 
 mod directory;
 mod envelope;
+pub mod errant;
 mod events;
 mod keeper;
 mod message;

@@ -19,7 +19,7 @@ const REGISTER: u8 = 0x15;
 pub(crate) const DUMP: u8 = 0x12;
 pub(crate) const DUMP_BY_GTID: u8 = 0x1e;
 /// The flags of a request: end at the end of the binlog; MariaDB: send annotations too; MySQL: a GTID set follows.
-const NON_BLOCKING: u16 = 1;
+pub(crate) const NON_BLOCKING: u16 = 1;
 const ANNOTATIONS: u16 = 2;
 const THROUGH_GTID: u16 = 4;
 
@@ -144,10 +144,14 @@ async fn request(
     let packet = if upstream.is_mariadb() {
         [&[DUMP], &4_u32.to_le_bytes()[..], &(flags | ANNOTATIONS).to_le_bytes(), &id].concat()
     } else {
-        let set = encode_gtids(received);
-        let (flags, length) =
-            ((flags | THROUGH_GTID).to_le_bytes(), (set.len() as u32).to_le_bytes());
-        [&[DUMP_BY_GTID], &flags[..], &id, &[0; 4], &4_u64.to_le_bytes(), &length, &set].concat()
+        dump_by_gtid(flags, id, received)
     };
     upstream.send(&packet).await
+}
+
+/// MySQL's request for every transaction that is not in `received`.
+pub(crate) fn dump_by_gtid(flags: u16, server_id: [u8; 4], received: &GtidSet) -> Vec<u8> {
+    let set = encode_gtids(received);
+    let (flags, length) = ((flags | THROUGH_GTID).to_le_bytes(), (set.len() as u32).to_le_bytes());
+    [&[DUMP_BY_GTID], &flags[..], &server_id, &[0; 4], &4_u64.to_le_bytes(), &length, &set].concat()
 }

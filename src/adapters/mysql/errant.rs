@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Statements that are kept of one transaction, and characters of one statement.
-const STATEMENTS: usize = 20;
+pub(super) const STATEMENTS: usize = 20;
 const CHARACTERS: usize = 500;
 /// Empty transactions that are sent at once.
 const BATCH: usize = 100;
@@ -124,7 +124,7 @@ fn named_in(info: &str) -> Option<(&str, GtidSet, GtidSet)> {
 }
 
 /// One line, without control characters, and without the part that may hold a password or its hash.
-fn printable(statement: &str) -> String {
+pub(super) fn printable(statement: &str) -> String {
     let upper = statement.to_ascii_uppercase();
     let secret = ["IDENTIFIED", "PASSWORD"]
         .into_iter()

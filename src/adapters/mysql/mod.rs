@@ -47,6 +47,7 @@ mod release;
 mod reply;
 mod route;
 mod routine;
+pub(crate) mod saved;
 mod sentry;
 mod session;
 mod targets;

@@ -12,7 +12,10 @@ use crate::api::{
 };
 
 /// `None`: the server is not quarantined.
-pub(super) fn of_server(cluster: &ClusterState, server: &ServerName) -> Option<ExtraDocument> {
+pub(in crate::api) fn of_server(
+    cluster: &ClusterState,
+    server: &ServerName,
+) -> Option<ExtraDocument> {
     let Standing::Quarantined { errant, findings, saved } = &cluster.members.get(server)?.standing
     else {
         return None;
@@ -34,9 +37,11 @@ pub(super) fn of_server(cluster: &ClusterState, server: &ServerName) -> Option<E
         is_examined: findings.is_some() || errant.is_of_places(),
         proved: sentence::gtids(&found.proved),
         doubts: doubts.collect(),
-        saved: saved
-            .as_ref()
-            .map(|saved| SavedDocument { path: saved.path.clone(), sha256: saved.sha256.clone() }),
+        saved: saved.as_ref().map(|saved| {
+            let (manager, path) = saved.place();
+            let (manager, sha256) = (manager.map(|it| it.0), saved.sha256.clone());
+            SavedDocument { path: path.into(), manager, sha256 }
+        }),
     })
 }
 

@@ -25,10 +25,20 @@ pub(super) fn verdict(extra: Option<&ExtraDocument>) -> Vec<String> {
         let (count, set) = (gtids.counted(), &gtids.set);
         out.push(format!("{count} may have been acknowledged to a client ({why}): {set}"));
     }
-    if let Some(SavedDocument { path, sha256 }) = &extra.saved {
-        out.push(format!("saved on its host in {path} (SHA256SUMS: {sha256})"));
+    if let Some(saved) = &extra.saved {
+        out.push(format!("saved {} (SHA256SUMS: {})", saved.place(), saved.sha256));
     }
     out
+}
+
+impl SavedDocument {
+    /// The host and the directory, as a part of a sentence.
+    pub fn place(&self) -> String {
+        match self.manager {
+            Some(id) => format!("on manager {id} in {}", self.path),
+            None => format!("on its host in {}", self.path),
+        }
+    }
 }
 
 /// The plan of a rejoin, or the reasons against it.

@@ -31,7 +31,9 @@ impl Copier {
             (Some(hook), _) => Ok(Self::Hook(hook.clone())),
             (None, Family::MariaDb) if server.ssh.is_some() && facts.log_bin => Ok(Self::Backup),
             (None, Family::MariaDb) => Err(format!(
-                "mariadb-backup needs log_bin on {name} and its ssh login in the cluster configuration; or set rebuild_hook in [policy]"
+                "mariadb-backup needs log_bin on {name} and its ssh login in the cluster configuration; or set rebuild_hook in [policy]. \
+                 Otherwise restore {name} from a new backup of the primary, set gtid_slave_pos to the backup's position, and start \
+                 replication from the primary"
             )),
             (None, Family::Mysql) if facts.has_clone() => Ok(Self::Clone),
             (None, Family::Mysql) => Err(format!(

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Actor, GtidSet};
+use super::{Actor, GtidSet, ManagerId};
 
 /// Transactions of which it cannot be proved that nobody was told OK for them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +47,7 @@ pub struct Findings {
 /// Where a server's extra transactions were copied to before anything discards them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saved {
-    /// Directory on the server's own host.
+    /// The directory on the server's own host, or `manager ID:DIRECTORY`. See [`Saved::place`].
     pub path: String,
     /// SHA-256 of its list of checksums, in hex.
     pub sha256: String,
@@ -56,6 +56,18 @@ pub struct Saved {
 impl Saved {
     /// The word that the line about it begins with, in what the host printed.
     pub const WORD: &str = "saved";
+
+    /// The line for this directory in the data directory of a manager.
+    pub fn line_of(&self, manager: ManagerId) -> String {
+        format!("{} {} manager {}:{}", Self::WORD, self.sha256, manager.0, self.path)
+    }
+
+    /// The manager that has the directory, and its path. `None`: it is on the server's own host.
+    pub fn place(&self) -> (Option<ManagerId>, &str) {
+        let parts = self.path.strip_prefix("manager ").and_then(|it| it.split_once(':'));
+        let parts = parts.and_then(|(id, path)| Some((Some(ManagerId(id.parse().ok()?)), path)));
+        parts.unwrap_or((None, &self.path))
+    }
 
     /// Reads the line `saved SHA256 PATH`; `None`: there is none.
     pub fn of(text: &str) -> Option<Self> {

@@ -137,7 +137,7 @@ pub enum StepKind {
         suspicion: Suspicion,
     },
     /// The errant transactions are copied from the server's binary logs to a directory on its host, and the copy is
-    /// read back.
+    /// read back. Without an `ssh` login, that directory is the leader's.
     SaveExtra {
         /// The errant transactions.
         extra: GtidSet,

@@ -905,6 +905,19 @@ pub trait Ports: Send + Sync {
         )))
     }
 
+    /// Fetches transactions from the running server with this `server_uuid`, and stores them on this manager's disk. Returns the
+    /// [line](crate::model::Saved::line_of) that names the verified copy.
+    ///
+    /// # Errors
+    /// No copy was made.
+    fn save_errant(
+        &self,
+        _from: (&Place, &str),
+        _wanted: &GtidSet,
+    ) -> impl Future<Output = Result<String, PortError>> + Send {
+        std::future::ready(Err(PortError::not_done(Trouble::Local, "nothing can be saved here")))
+    }
+
     /// The bytes that the running clone into a server has copied, and their total.
     fn cloned(
         &self,

@@ -65,6 +65,15 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
             done.map_or_else(|error| of_rewind(&error), |evidence| StepOutcome::Done { evidence }),
         );
     }
+    if let (None, StepKind::SaveExtra { extra, .. }, None) =
+        (&outcome, &order.record.goal, &order.place.server.ssh)
+    {
+        let from = (&order.place, order.uuid.as_deref().unwrap_or_default());
+        outcome = Some(match ports.save_errant(from, extra).await {
+            Ok(text) => StepOutcome::Done { evidence: StepEvidence::Host { text } },
+            Err(error) => outcome_of(&error),
+        });
+    }
     if outcome.is_none() {
         let failed = perform(ports, order, deadline, &mut text).await.err();
         outcome = failed.map(|error| on_host(&error));

@@ -149,6 +149,17 @@ impl Ctx {
 }
 
 impl World {
+    /// Copies these transactions out of the server's binlog.
+    pub(crate) fn save_errant(&mut self, at: Ix, extra: &conclave_core::model::GtidSet) {
+        let server = &self.servers[at];
+        let is_extra = |trx: &&Trx| {
+            let mut one = Gtids::default();
+            one.add(**trx);
+            one.set(&server.uuids).is_subset(extra)
+        };
+        self.tables.saved.extend(server.binlog.iter().filter(is_extra));
+    }
+
     fn run_command(&mut self, at: Ix, command: &RemoteCommand) -> Result<String, PortError> {
         Ok(match command {
             RemoteCommand::Fence { vips, .. } | RemoteCommand::FenceServer { vips, .. } => {
@@ -182,13 +193,7 @@ impl World {
                 format!("{service} may be started")
             }
             RemoteCommand::Save { name, extra, .. } => {
-                let server = &self.servers[at];
-                let is_extra = |trx: &&Trx| {
-                    let mut one = Gtids::default();
-                    one.add(**trx);
-                    one.set(&server.uuids).is_subset(extra)
-                };
-                self.tables.saved.extend(server.binlog.iter().filter(is_extra));
+                self.save_errant(at, extra);
                 format!("{} {} /data.extra/{name}", Saved::WORD, "00".repeat(32))
             }
             RemoteCommand::DropVip { vip } => {

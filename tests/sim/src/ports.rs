@@ -103,6 +103,18 @@ impl Ports for SimPorts {
         (world.hosts[ix].is_up && world.hosts[ix].has_ssh).then_some(world.hosts[ix].booted)
     }
 
+    async fn save_errant(
+        &self,
+        (place, _): (&Place, &str),
+        wanted: &GtidSet,
+    ) -> Result<String, PortError> {
+        let ix = self.ix(place)?;
+        Mysql::look(self, place, Clock::now(self).plus(Span(START))).await?;
+        self.ctx.world().save_errant(ix, wanted);
+        let saved = conclave_core::model::Saved { path: "/errant".into(), sha256: "00".repeat(32) };
+        Ok(saved.line_of(conclave_core::model::ManagerId(self.manager)))
+    }
+
     async fn read_tail(
         &self,
         place: &Place,

@@ -14,7 +14,9 @@ use crate::{
                 copy::{cannot_keep, only_on_request, unfit_donor},
                 crash,
                 fitness::{self, Purpose, Unfit},
-                identity, member, owner, traits,
+                identity, member, owner,
+                saving::{self, Saving},
+                traits,
             },
         },
         view::View,
@@ -25,6 +27,10 @@ use crate::{
     },
     state::{ClusterState, Member, Planned, Standing},
 };
+
+/// The refusal that ends by itself, usually within seconds.
+pub const NOT_SAVED_YET: &str =
+    "its errant transactions are not saved yet; conclave status shows why";
 
 /// What would be done, and every reason why not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -158,19 +164,14 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         }
         Standing::Quarantined { errant, findings, saved } => {
             out.extra = errant.clone();
-            out.refusals.extend(unfit(server, errant, discard, findings.as_ref()));
-            if saved.is_none() {
-                let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
-                out.refusals.push(match has_ssh {
-                    true => "its errant transactions are not saved yet; conclave status shows why"
-                        .into(),
-                    false => {
-                        "its errant transactions cannot be saved: the server has no ssh login in \
-                         the cluster configuration"
-                            .to_owned()
-                    }
-                });
+            let saving = saving::of(case, server, errant, saved.as_ref());
+            // No flag of the request helps, so the operator's way is the only refusal.
+            if let Saving::Impossible(why) = saving {
+                out.refusals.push(why);
+                return out;
             }
+            out.refusals.extend(unfit(server, errant, discard, findings.as_ref()));
+            out.refusals.extend((saving != Saving::Done).then(|| NOT_SAVED_YET.into()));
             match rebuild(case, server, errant) {
                 Ok(goal) => goals.push(goal),
                 Err(why) => out.refusals.push(why),
@@ -259,7 +260,6 @@ fn of_member(
     discard: Discard,
 ) -> Result<(GtidSet, StepKind), String> {
     let errant = errant_of(case, server);
-    let has_ssh = case.cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
     if errant.is_empty() && case.facts(server).is_some_and(has_drifted) {
         return Err(format!(
             "the applier of {server} has failed, so its rows may differ from the primary's; only --discard-all replaces them"
@@ -268,14 +268,13 @@ fn of_member(
     if errant.is_empty() || errant.is_of_places() {
         return Err(format!("{server} is already part of the cluster"));
     }
+    if let Saving::Impossible(why) = saving::of(case, server, &errant, None) {
+        return Err(why);
+    }
     let others =
         || case.cluster.members.keys().filter(|it| *it != server && !case.cluster.is_primary(it));
     let faults = [
         (discard != Discard::All, "only --discard-all discards its errant transactions"),
-        (
-            !has_ssh,
-            "its errant transactions cannot be saved without an ssh login in the cluster configuration",
-        ),
         (
             ackers::is_indispensable(case, server),
             "the primary's commits need its acknowledgements; repair another replica first",

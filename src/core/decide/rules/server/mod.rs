@@ -31,6 +31,7 @@ pub mod peak;
 pub mod places;
 pub mod readiness;
 pub mod requirement;
+pub(crate) mod saving;
 pub(crate) mod size;
 pub mod stopped;
 pub mod traits;

@@ -9,6 +9,7 @@ use crate::{
             server::{
                 copy, crash, fitness, identity, member,
                 next::{Awaited, Cause, Next},
+                saving::{self, Saving},
             },
         },
     },
@@ -117,16 +118,17 @@ pub(super) fn quarantined(
 ) -> Next {
     let Case { cluster, .. } = case;
     let suspicion = classify::by_all_records(case, server, known);
-    let has_ssh = cluster.definition.server(server).is_some_and(|s| s.ssh.is_some());
+    let saving = saving::of(case, server, known, saved);
     // Without GTIDs the errant transactions cannot be identified. They stay in the server's own binlog.
     let findings = findings.filter(|_| !known.is_of_places());
     match (rejoining, findings) {
         // A rebuilt server must first drop the replication channel that it copied from its donor.
         (Next::Run(_), Some(_)) if is_being_rebuilt(cluster, server) => rebuild(case, server),
         (Next::Quarantine(errant), _) if !errant.is_subset(known) => Next::Quarantine(errant),
-        (Next::Quarantine(_), Some(found)) if saved.is_none() && has_ssh => {
+        (Next::Quarantine(_), Some(found)) if saving == Saving::Due => {
             Next::Run(StepKind::SaveExtra { extra: known.clone(), files: found.files.clone() })
         }
+        (Next::Quarantine(_), Some(_)) if saving == Saving::Unaudited => Next::Wait(Awaited::Probe),
         // The server is examined again once another server has a proof for its transactions.
         (Next::Quarantine(_), Some(found))
             if suspicion.proved.is_subset(&found.proved) || is_being_rebuilt(cluster, server) =>
