@@ -18,7 +18,7 @@ use crate::contain::Unpoisoned;
 
 /// The folder in a manager's data directory.
 pub(crate) const FOLDER: &str = "secrets";
-const INDEX: &str = "index.json";
+pub(crate) const INDEX: &str = "index.json";
 
 /// The kinds of entries.
 #[derive(Clone, Copy)]

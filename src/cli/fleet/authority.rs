@@ -81,7 +81,12 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
     let (dir, mut managers) = (authority_dir(args.dir.clone()), Managers::new());
     for manager in export.managers.values() {
         reach.with_managers(vec![manager.addr.clone()]).managers()?.any().await?;
-        managers.insert(manager.addr.clone(), args.hosts.pack(reach, &manager.addr)?);
+        let pack = args.hosts.pack(reach, &manager.addr).map_err(super::or_without_ssh(
+            "make a new CA and new certificates with `conclave tls init`. Then take each of these steps on all managers and other \
+             holders before the next, with a SIGHUP or a restart after each: append the new ca.pem to the old one; replace the \
+             certificate and its key; keep only the new ca.pem.",
+        ))?;
+        managers.insert(manager.addr.clone(), pack);
     }
     let installed: BTreeMap<String, Holder> =
         managers.values().flat_map(identities).map(|(_, it)| (it.name.clone(), it)).collect();

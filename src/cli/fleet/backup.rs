@@ -1,5 +1,8 @@
 //! `conclave group backup` and `conclave group restore`.
 
+mod empty;
+mod local;
+
 use std::{
     collections::BTreeMap,
     fs,
@@ -14,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     Hosts, authority_dir,
     files::{self, File, Pack, Request},
-    host_of, moving,
+    host_of, moving, or_without_ssh,
 };
 use crate::{
     api::export::Export,
@@ -36,6 +39,9 @@ const START: Duration = Duration::from_secs(300);
 /// The file holds the group's export, each manager's configuration, secrets, certificates and hooks,
 /// and the CA's folder. The command reads the managers' files over your own SSH login. The file holds
 /// passwords and private keys, so only you can read it. Make a new backup after each rotation.
+///
+/// Without SSH, run the command on a manager's host or in its container. The file then holds the files
+/// of that one manager, and a restore makes those of the others from them.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -47,6 +53,9 @@ pub struct BackupArgs {
     /// The CA's folder [default: tls, or the one of conclave init]
     #[arg(long, default_value = "tls", hide_default_value = true)]
     dir: PathBuf,
+    /// Read only the manager on this host [default: if SSH reaches no manager]
+    #[arg(long)]
+    no_ssh: bool,
     /// List the files; write nothing
     #[arg(long)]
     dry_run: bool,
@@ -62,6 +71,9 @@ pub struct BackupArgs {
 ///
 /// With --on, the managers run on other hosts. The command then signs their certificates, and writes a
 /// bundle for each cluster's proxies. With --only, one lost manager returns to its running group under a new ID.
+///
+/// A manager that already runs with an empty data directory needs no SSH. --here writes the files of
+/// such a manager on its own host.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -70,7 +82,8 @@ Examples:
   conclave group restore conclave.backup --only 3     one manager is lost
   conclave group restore conclave.backup              all managers are lost
   conclave group restore conclave.backup --on m4,m5,m6 --anyway
-                                                      their site is lost"
+                                                      their site is lost
+  conclave group restore conclave.backup --here 2     without SSH: write the files of manager 2"
 )]
 pub struct RestoreArgs {
     /// A file of conclave group backup
@@ -78,6 +91,9 @@ pub struct RestoreArgs {
     /// The ID of the one lost manager
     #[arg(long, value_name = "ID")]
     only: Option<u64>,
+    /// Only write the missing files of this manager, on this host; with --only, leave the ID out
+    #[arg(long, value_name = "ID", conflicts_with = "anyway")]
+    here: Option<Option<u64>>,
     /// The hosts of the new managers [default: their former hosts]
     #[arg(long, value_name = "HOST[:PORT],...", value_delimiter = ',', conflicts_with = "only")]
     on: Vec<String>,
@@ -101,6 +117,15 @@ struct Backup {
     /// By the manager's address.
     managers: BTreeMap<String, Pack>,
     authority: Vec<File>,
+    /// The configuration file of the one manager in a backup that was made without SSH.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    config: Option<PathBuf>,
+}
+
+impl Backup {
+    fn has_ca_key(&self) -> bool {
+        self.authority.iter().any(|it| it.path.ends_with("ca.key"))
+    }
 }
 
 const FORMAT: u32 = 1;
@@ -114,21 +139,38 @@ pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
     let dir = authority_dir(args.dir);
     let own = files::walk(&dir).into_iter().filter(|it| it.parent() == Some(&dir));
     let authority = own.map(|it| File::read(&it).map_err(failed(&it))).collect::<Result<_, _>>()?;
-    let mut backup =
-        Backup { conclave_backup: FORMAT, export: json, managers: BTreeMap::new(), authority };
+    let (managers, config) = packs(reach, &export, &args)?;
+    let backup = Backup { conclave_backup: FORMAT, export: json, managers, authority, config };
     for (id, manager) in &export.managers {
-        let pack = args.hosts.pack(reach, &manager.addr)?;
-        println!("manager {id} on {}: {} files", host_of(&manager.addr), pack.files.len());
+        let host = host_of(&manager.addr);
+        let Some(pack) = backup.managers.get(&manager.addr) else {
+            println!(
+                "manager {id} on {host}: not read without SSH; a restore makes its files anew"
+            );
+            continue;
+        };
+        println!("manager {id} on {host}: {} files", pack.files.len());
         pack.files
             .iter()
             .filter(|_| args.dry_run)
             .for_each(|it| println!("  {}", it.path.display()));
-        backup.managers.insert(manager.addr.clone(), pack);
     }
-    if !dir.join("ca.key").exists() {
+    if !backup.has_ca_key() {
         println!(
             "note: {} has no ca.key, so the backup lacks the CA's key; name its folder with --dir",
             dir.display()
+        );
+    }
+    if !backup.has_ca_key() && backup.managers.len() < export.managers.len() {
+        let has_more = |it: Backup| it.has_ca_key() || it.managers.len() > backup.managers.len();
+        if read(&args.file).is_ok_and(has_more) {
+            return Err(Failure::refused(format!(
+                "{} has keys that this backup lacks, so it was not replaced; name another file",
+                args.file.display()
+            )));
+        }
+        println!(
+            "note: keep the CA's folder or the other managers' certificates elsewhere, because a restore needs them"
         );
     }
     if !args.dry_run {
@@ -149,6 +191,32 @@ pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
     Ok(0)
 }
 
+/// The managers' files by their addresses. Without SSH these are the files of one manager, with the path of its configuration.
+fn packs(
+    reach: &Reach,
+    export: &Export,
+    args: &BackupArgs,
+) -> Result<(BTreeMap<String, Pack>, Option<PathBuf>), Failure> {
+    const WAY: &str =
+        "run this command with --no-ssh on a manager's host, as root or as the manager's user.";
+    let (mut packs, mut failure) = (BTreeMap::new(), None);
+    for manager in export.managers.values().filter(|_| !args.no_ssh) {
+        match args.hosts.pack(reach, &manager.addr) {
+            Ok(pack) => drop(packs.insert(manager.addr.clone(), pack)),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    if !packs.is_empty() {
+        return failure.map(or_without_ssh(WAY)).map_or(Ok((packs, None)), Err);
+    }
+    let own = local::own(reach, export, &args.hosts.manager_config).map_err(|error| {
+        let of_ssh = failure.iter().map(|it| format!("{}\n", it.text())).collect::<String>();
+        or_without_ssh(WAY)(Failure::refused(of_ssh + error.text()))
+    })?;
+    failure.iter().for_each(|it| println!("note: {}", it.text()));
+    Ok((BTreeMap::from([(own.address, own.pack)]), Some(own.config)))
+}
+
 fn read(file: &Path) -> Result<Backup, Failure> {
     let backup = serde_json::from_slice::<Backup>(&fs::read(file).map_err(failed(file))?).ok();
     backup.filter(|it| it.conclave_backup == FORMAT).ok_or_else(|| {
@@ -159,11 +227,30 @@ fn read(file: &Path) -> Result<Backup, Failure> {
     })
 }
 
-pub(in crate::cli) async fn restore(reach: &Reach, args: RestoreArgs) -> Done {
+pub(in crate::cli) async fn restore(reach: &Reach, mut args: RestoreArgs) -> Done {
     let backup = read(&args.file)?;
+    let here = match (args.here, args.only) {
+        (None, _) => None,
+        (Some(Some(id)), None) | (Some(None), Some(id)) => Some(id),
+        _ => return Err(Failure::usage("name the manager once: --here ID, or --only ID --here")),
+    };
+    if let Some(config) = &backup.config
+        && args.hosts.manager_config == Path::new(files::CONFIG)
+    {
+        args.hosts.manager_config.clone_from(config);
+    }
+    // A lost manager's host has no certificate of its own.
+    let scratch = tempfile::tempdir().ok();
+    let of_backup = scratch.as_ref().and_then(|it| credentials(&backup, it.path()).ok()?);
+    let former = Export::parse(&backup.export).map_err(Failure::refused)?;
+    let addresses = |of: &Export| Vec::from_iter(of.managers.values().map(|it| it.addr.clone()));
+    let reach = &match &of_backup {
+        Some(it) if reach.managers().is_err() => it.with_managers(addresses(&former)),
+        _ => reach.clone(),
+    };
     let export = match args.only {
         Some(_) => rebuild::fetch(reach).await?.0,
-        None => Export::parse(&backup.export).map_err(Failure::refused)?,
+        None => former,
     };
     let new_id = args.only.and(export.managers.keys().max()).map(|it| it + 1);
     let lost = export.managers.iter().filter(|(id, _)| args.only.is_none_or(|only| only == **id));
@@ -185,51 +272,107 @@ pub(in crate::cli) async fn restore(reach: &Reach, args: RestoreArgs) -> Done {
         address: address.clone(),
         rack: host_of(address).into(),
     };
-    let members =
+    let mut members: Vec<Member> =
         if hosts.is_empty() { members } else { hosts.iter().zip(1..).map(member).collect() };
+    members.retain(|it| args.only.is_some() || here.is_none_or(|id| id == it.id));
     if members.is_empty() {
         return Err(Failure::refused(
             "the group has no manager with that ID; conclave status lists them",
         ));
     }
+    // Managers that were set up by hand may have another CA than the backup.
+    let (mut running, mut is_own_certificate) = (BTreeMap::new(), args.only.is_some());
+    if here.is_none() {
+        running = empty::among(of_backup.as_ref().unwrap_or(reach), &members).await;
+        if running.is_empty() && of_backup.is_some() {
+            running = empty::among(reach, &members).await;
+            is_own_certificate |= !running.is_empty();
+        }
+    }
+    if let Some((lost, new)) = args.only.zip(new_id)
+        && running.values().any(|it| *it == lost)
+    {
+        return Err(Failure::refused(format!(
+            "the empty manager runs with the ID {lost}, which cannot be used again. Stop it, empty its data directory, and set \
+             id = {new} in its configuration. Then start it, and repeat this command."
+        )));
+    }
+    members.iter_mut().for_each(|it| it.id = running.get(&it.address).copied().unwrap_or(it.id));
+    let (started, unstarted): (Vec<&Member>, Vec<&Member>) =
+        members.iter().partition(|it| running.contains_key(&it.address));
     let stored = |member: &Member| {
-        let any = backup.managers.values().next().filter(|_| !hosts.is_empty());
+        let any = backup.managers.values().next();
+        let any = any.filter(|_| !hosts.is_empty() || backup.config.is_some());
         backup.managers.get(&member.address).or(any).cloned().ok_or_else(|| {
             Failure::refused(format!("the backup has no manager at {}", member.address))
         })
     };
-    let request = |member: &Member, pack, is_dry| {
-        args.hosts.ask(&member.address, &Request::Restore { pack, id: Some(member.id), is_dry })
+    let (config, certificates) = (&args.hosts.manager_config, args.dir.join("tls"));
+    let request = |member: &Member, pack: Pack, is_dry| match here {
+        Some(former) => {
+            local::check_host(config, [former, member.id])?;
+            files::restore(config, &pack, Some(member.id), is_dry).map(|()| String::new())
+        }
+        None => {
+            let ask = Request::Restore { pack, id: Some(member.id), is_dry };
+            args.hosts.ask(&member.address, &ask).map_err(or_without_ssh(
+                "start each lost manager with an empty data directory, and repeat this command. If a manager's files are lost too, \
+                 first add --here to this command on its host.",
+            ))
+        }
     };
-    for member in &members {
+    let is_unsaved = |it: &&Member| !backup.managers.contains_key(&it.address);
+    for member in &unstarted {
+        let host = host_of(&member.address);
+        let is_copied = is_unsaved(member) && !stored(member)?.identities.is_empty();
+        if is_copied && !backup.has_ca_key() && !certificates.join("ca.key").exists() {
+            return Err(Failure::refused(format!(
+                "the manager on {host} needs a new certificate, and the backup lacks the CA's key; nothing was changed. Copy ca.key \
+                 and ca.pem to {}. Or start that manager with its own files and an empty data directory, and repeat this command \
+                 without --here.",
+                certificates.display()
+            )));
+        }
         request(member, stored(member)?, true)?;
         if args.dry_run {
-            println!(
-                "would: write the missing files on {}, and start manager {}",
-                host_of(&member.address),
-                member.id
-            );
+            println!("would: write the missing files on {host}, and start manager {}", member.id);
         }
+    }
+    for member in &started {
+        println!("manager {} on {} runs, and is empty", member.id, host_of(&member.address));
     }
     if args.dry_run {
         return Ok(0);
     }
-    let reach = if args.only.is_some() {
-        reach.clone()
-    } else {
-        unpack(&backup, &args.dir)?.unwrap_or_else(|| reach.clone())
-    };
-    let (config, certificates) = (&args.hosts.manager_config, args.dir.join("tls"));
-    let pack = |member: &Member| {
+    let needs_files = args.only.is_none() && here.is_none() || unstarted.iter().any(is_unsaved);
+    let unpacked = if needs_files { unpack(&backup, &args.dir)? } else { None };
+    let reach = unpacked.filter(|_| !is_own_certificate).unwrap_or_else(|| reach.clone());
+    let pack = |member: &&Member| {
         let pack = stored(member)?;
-        let pack = match backup.managers.contains_key(&member.address) {
-            _ if hosts.is_empty() => Ok(pack),
-            true => moving::with_managers(pack, &hosts, config),
-            false => moving::moved(pack, (member, &hosts), config, &certificates),
+        let pack = match (is_unsaved(member), hosts.is_empty()) {
+            (false, true) => Ok(pack),
+            (false, false) => moving::with_managers(pack, &hosts, config),
+            (true, false) => moving::moved(pack, (member, &hosts), config, &certificates),
+            // The host is the former one, so the cluster file still names its witness.
+            (true, true) => {
+                let (has_witness, all) = (pack.has_witness, addresses(&export));
+                moving::moved(pack, (member, &all), config, &certificates).map(|mut pack| {
+                    pack.has_witness = has_witness;
+                    pack
+                })
+            }
         };
         pack.map_err(|why| Failure::refused(format!("no host was changed: {why}")))
     };
-    let packs = members.iter().map(pack).collect::<Result<Vec<_>, _>>()?;
+    let packs = unstarted.iter().map(pack).collect::<Result<Vec<_>, _>>()?;
+    if let (Some(_), [member], [pack]) = (here, &unstarted[..], &packs[..]) {
+        request(member, pack.clone(), false)?;
+        println!(
+            "manager {} has its files. Once each lost manager runs, repeat this command on one host without --here",
+            member.id
+        );
+        return Ok(0);
+    }
     for name in export
         .state
         .clusters
@@ -244,7 +387,11 @@ pub(in crate::cli) async fn restore(reach: &Reach, args: RestoreArgs) -> Done {
             file.display()
         );
     }
-    for (member, pack) in members.iter().zip(packs) {
+    // The manager of a running group gets the stored secrets from the others.
+    for member in started.into_iter().filter(|_| args.only.is_none()) {
+        empty::give_secrets(&reach, &backup, member).await;
+    }
+    for (member, pack) in unstarted.into_iter().zip(packs) {
         println!("starting manager {} on {}", member.id, host_of(&member.address));
         let client =
             pack.file(&config.with_file_name("client.toml")).filter(|_| !hosts.is_empty()).cloned();
@@ -300,6 +447,14 @@ fn unpack(backup: &Backup, dir: &Path) -> Result<Option<Reach>, Failure> {
         write(tls.join(name), &file.content())?;
     }
     println!("{} has the export and the CA's files", dir.display());
+    credentials(backup, dir)
+}
+
+/// Writes an admin certificate of the backup, and returns the way to a manager with it.
+fn credentials(backup: &Backup, dir: &Path) -> Result<Option<Reach>, Failure> {
+    let write = |path: PathBuf, content: &[u8]| {
+        conclave_durable::replace(&path, content, 0o600, None).map_err(failed(dir)).map(|()| path)
+    };
     let Some((address, pack, paths)) =
         backup.managers.iter().find_map(|(at, it)| Some((at, it, it.identities.last()?)))
     else {

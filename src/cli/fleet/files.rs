@@ -17,7 +17,10 @@ use nix::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    adapters::secrets::{Secrets, stored},
+    adapters::{
+        mysql::saved,
+        secrets::{Secrets, stored},
+    },
     cli::{
         Done, Failure, guard,
         init::{hosts, witnesses},
@@ -165,7 +168,7 @@ pub(in crate::cli) fn run(Args { config }: &Args) -> Done {
     Ok(0)
 }
 
-fn load(config: &Path) -> Result<ManagerConfig, Failure> {
+pub(super) fn load(config: &Path) -> Result<ManagerConfig, Failure> {
     Ok(config::load_with_notes(config, ManagerConfig::parse)?.0)
 }
 
@@ -177,7 +180,7 @@ pub(super) fn walk(path: &Path) -> Vec<PathBuf> {
     }
 }
 
-fn pack(config: &Path) -> Result<Pack, Failure> {
+pub(super) fn pack(config: &Path) -> Result<Pack, Failure> {
     let manager = load(config)?;
     let client = config.with_file_name("client.toml");
     let of_client =
@@ -252,9 +255,16 @@ fn systemctl(config: &Path, verb: &str, unit: &str) -> Result<bool, Failure> {
         .map_err(Failure::refused)
 }
 
-fn restore(config: &Path, pack: &Pack, id: Option<u64>, is_dry: bool) -> Result<(), Failure> {
+pub(super) fn restore(
+    config: &Path,
+    pack: &Pack,
+    id: Option<u64>,
+    is_dry: bool,
+) -> Result<(), Failure> {
     let data = fs::read_dir(&pack.data_dir).into_iter().flatten().flatten();
-    if data.into_iter().any(|it| it.file_name() != stored::FOLDER)
+    if data
+        .into_iter()
+        .any(|it| it.file_name() != stored::FOLDER && it.file_name() != saved::FOLDER)
         || !processes("manager", config).is_empty()
     {
         return Err(Failure::refused(format!(
@@ -308,9 +318,7 @@ fn remove(config: &Path) -> Result<(), Failure> {
             "the manager does not run as the unit conclave; stop it, and delete its files by hand",
         ));
     }
-    fs::remove_dir_all(&pack.data_dir)
-        .or_else(|it| if pack.data_dir.exists() { Err(it) } else { Ok(()) })
-        .map_err(failed(&pack.data_dir))?;
+    remove_data(&pack.data_dir).map_err(failed(&pack.data_dir))?;
     let folder = config.parent().unwrap_or(config);
     let kept = remove_witness(config)?;
     for File { path, .. } in pack.files.iter().filter(|it| it.path.exists()) {
@@ -324,6 +332,20 @@ fn remove(config: &Path) -> Result<(), Failure> {
             .skip(1)
             .take_while(|it| *it != folder)
             .for_each(|it| drop(fs::remove_dir(it)));
+    }
+    Ok(())
+}
+
+/// Saved errant transactions stay, because no server may have them any more.
+fn remove_data(data_dir: &Path) -> io::Result<()> {
+    let saved = data_dir.join(saved::FOLDER);
+    if walk(&saved).is_empty() {
+        return fs::remove_dir_all(data_dir)
+            .or_else(|it| if data_dir.exists() { Err(it) } else { Ok(()) });
+    }
+    println!("stays: {}, with saved errant transactions", saved.display());
+    for entry in fs::read_dir(data_dir)?.flatten().map(|it| it.path()).filter(|it| *it != saved) {
+        if entry.is_dir() { fs::remove_dir_all(&entry) } else { fs::remove_file(&entry) }?;
     }
     Ok(())
 }
@@ -375,6 +397,22 @@ fn has_binlog(dir: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_directory_is_removed_but_for_saved_errant_transactions() {
+        let root = tempfile::tempdir().unwrap();
+        let data = root.path().join("data");
+        let (log, binlog) = (data.join("raft/log"), data.join("errant/app1/db1-0/binlog.000001"));
+        for file in [&log, &binlog] {
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, "x").unwrap();
+        }
+        remove_data(&data).unwrap();
+        assert_eq!(walk(&data), std::slice::from_ref(&binlog));
+        fs::remove_file(binlog).unwrap();
+        remove_data(&data).unwrap();
+        assert!(!data.exists());
+    }
 
     #[test]
     fn witness_is_removed_only_if_it_holds_no_binlog() {

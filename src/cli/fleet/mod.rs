@@ -58,20 +58,30 @@ impl Hosts {
         let pack = pack.ok_or_else(|| {
             Failure::refused(format!("{host}: its conclave has given no usable answer; upgrade it"))
         })?;
-        let certificates = |pem: Option<Vec<u8>>| {
-            CertificateDer::pem_slice_iter(&pem.unwrap_or_default()).flatten().collect::<Vec<_>>()
-        };
-        let ours = certificates(reach.managers()?.ca.and_then(|it| std::fs::read(it).ok()));
-        let theirs = certificates(
-            pack.identities.first().and_then(|[ca, ..]| pack.file(ca)).map(files::File::content),
-        );
-        match ours == theirs || ours.iter().any(|it| theirs.contains(it)) {
+        match is_of_group(reach, &pack)? {
             true => Ok(pack),
             false => Err(Failure::refused(format!(
                 "ssh {host} leads to a manager of another group; nothing was changed"
             ))),
         }
     }
+}
+
+/// Whether the manager with these files trusts a CA that the operator trusts.
+fn is_of_group(reach: &Reach, pack: &Pack) -> Result<bool, Failure> {
+    let certificates = |pem: Option<Vec<u8>>| {
+        CertificateDer::pem_slice_iter(&pem.unwrap_or_default()).flatten().collect::<Vec<_>>()
+    };
+    let ours = certificates(reach.managers()?.ca.and_then(|it| std::fs::read(it).ok()));
+    let theirs = certificates(
+        pack.identities.first().and_then(|[ca, ..]| pack.file(ca)).map(files::File::content),
+    );
+    Ok(ours == theirs || ours.iter().any(|it| theirs.contains(it)))
+}
+
+/// Adds the way without SSH to the error of a login.
+fn or_without_ssh(way: &str) -> impl Fn(Failure) -> Failure {
+    move |failure| Failure::refused(format!("{}\nWithout SSH, {way}", failure.text()))
 }
 
 /// `conclave init` puts the authority into `conclave-NAME/tls`. That folder stands for a missing `tls`, if there is only one.

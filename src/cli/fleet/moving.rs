@@ -37,7 +37,12 @@ pub(super) fn moved(
         table.insert("advertise".into(), member.address.as_str().into());
         table.insert("rack".into(), member.rack.as_str().into());
         table.insert("listen".into(), format!("{any}:{port}").into());
-        if let Some(listen) = table.get_mut("http").and_then(|it| it.get_mut("listen")) {
+        let is_open = |it: &&mut toml::Value| {
+            let address = it.as_str().and_then(|it| it.parse::<std::net::SocketAddr>().ok());
+            !address.is_some_and(|it| it.ip().is_loopback())
+        };
+        let listen = table.get_mut("http").and_then(|it| it.get_mut("listen"));
+        if let Some(listen) = listen.filter(is_open) {
             let port = listen.as_str().and_then(|it| it.rsplit(':').next()).unwrap_or_default();
             *listen = format!("{any}:{port}").into();
         }

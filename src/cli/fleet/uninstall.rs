@@ -46,7 +46,10 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
         Job::new(reach, name.as_str(), JobKind::Purge).show().await?;
     }
     for (id, manager) in &export.managers {
-        args.hosts.pack(reach, &manager.addr)?;
+        args.hosts.pack(reach, &manager.addr).map_err(super::or_without_ssh(
+            "run `conclave cluster remove NAME --purge` for each cluster. Then stop the managers, and delete their files. Keep the \
+             folder errant in their data directories if you need its transactions.",
+        ))?;
         println!(
             "would: stop manager {id} on {}, and delete its configuration, keys and data",
             host_of(&manager.addr)
