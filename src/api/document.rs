@@ -381,6 +381,14 @@ pub struct ClusterDocument {
     pub forecasts: Vec<ForecastDocument>,
 }
 
+/// A person's hold on a replica's applier.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct HoldDocument {
+    /// The `UNTIL` clause without its GTIDs, which no server shows; missing: a plain stop.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+}
+
 /// One database server.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ServerDocument {
@@ -417,6 +425,12 @@ pub struct ServerDocument {
     pub super_read_only: Option<bool>,
     /// `Seconds_Behind_Source`.
     pub lag_s: Option<u64>,
+    /// `SOURCE_DELAY`, in seconds; missing: the server is no delayed replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delay_s: Option<u64>,
+    /// A person has stopped the applier, or has limited it with `UNTIL`. The managers do not start it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<HoldDocument>,
     /// When a drill last verified this server as the primary, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proved_wall_ms: Option<u64>,

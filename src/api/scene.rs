@@ -693,6 +693,7 @@ pub fn replica(uuid: &str, source: &str, executed: GtidSet) -> ServerFacts {
             is_untold: false,
             lag_seconds: Some(0),
             delay_seconds: 0,
+            until: None,
             heartbeats: 7,
             auto_position: true,
             filters: String::new(),

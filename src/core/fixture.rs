@@ -454,6 +454,7 @@ pub fn replica_facts(server: u64, source: u64, executed: GtidSet) -> ServerFacts
             is_untold: false,
             lag_seconds: Some(0),
             delay_seconds: 0,
+            until: None,
             heartbeats: 4,
             auto_position: true,
             filters: String::new(),

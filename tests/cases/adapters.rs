@@ -369,6 +369,7 @@ async fn looks(world: &World) {
         is_untold: false,
         lag_seconds: Some(0),
         delay_seconds: 0,
+        until: None,
         heartbeats: replica.heartbeats,
         auto_position: true,
         filters: String::new(),

@@ -3,16 +3,16 @@
 use std::{collections::BTreeSet, fmt::Display};
 
 use conclave_core::{
-    decide::{ClusterView, View, view::FRESH},
+    decide::{ClusterView, View, rules::server::hold, view::FRESH},
     model::{
-        Applier, GtidSet, Hearing, Receiver, ReplicaFacts, ServerDefinition, ServerFacts,
+        Applier, GtidSet, Hearing, Hold, Receiver, ReplicaFacts, ServerDefinition, ServerFacts,
         ServerName,
     },
     state::{ClusterState, Standing},
 };
 
 use crate::api::{
-    document::ServerDocument,
+    document::{HoldDocument, ServerDocument},
     kind::{Role, SemiSync},
     sentence,
 };
@@ -108,6 +108,9 @@ impl<'a> Found<'a> {
             lag_s: replica
                 .and_then(|replica| replica.lag_seconds)
                 .filter(|_| !self.receives_nothing(name)),
+            delay_s: replica.map(|replica| replica.delay_seconds).filter(|it| *it > 0),
+            hold: hold::of(self.cluster, self.seen, name)
+                .map(|it| HoldDocument { until: it.until.clone() }),
             is_acker: server.acker && self.cluster.primary() != Some(name),
             semi_sync: facts.map(|facts| semi_sync(facts).code().into()),
             waiting_sessions: facts.and_then(|f| f.semi_sync.as_ref()).map(|semi| semi.waiting),
@@ -199,15 +202,17 @@ impl<'a> Found<'a> {
             (false, false) => "writable",
         };
         let is_primary = self.cluster.primary() == Some(name);
+        let hold = hold::of(self.cluster, self.seen, name);
         match (&facts.replica, is_primary) {
             (None, _) => access.into(),
             (Some(_), false)
                 if facts.read_only && facts.replica_is_running() && self.receives_nothing(name) =>
             {
-                "receives nothing".into()
+                let held = hold.map(|it| format!(", {}", held(it))).unwrap_or_default();
+                format!("receives nothing{held}")
             }
-            (Some(replica), false) if facts.read_only => link(replica, errors),
-            (Some(replica), _) => format!("{access}, {}", link(replica, errors)),
+            (Some(replica), false) if facts.read_only => link(replica, hold, errors),
+            (Some(replica), _) => format!("{access}, {}", link(replica, hold, errors)),
         }
     }
 
@@ -247,7 +252,12 @@ enum Errors {
     LeftOut,
 }
 
-fn link(replica: &ReplicaFacts, errors: Errors) -> String {
+fn held(hold: &Hold) -> String {
+    let until = hold.until.as_ref().map(|it| format!(" (UNTIL {it})"));
+    format!("applier held{}", until.unwrap_or_default())
+}
+
+fn link(replica: &ReplicaFacts, hold: Option<&Hold>, errors: Errors) -> String {
     let with = |state: &str, code: &dyn Display, text: &str| match errors {
         Errors::Quoted => format!("{state} ({code}: {text})"),
         Errors::LeftOut => state.to_owned(),
@@ -259,10 +269,14 @@ fn link(replica: &ReplicaFacts, errors: Errors) -> String {
         (Receiver::Off, Some((code, text))) => with("receiver stopped", code, text),
         (Receiver::Off, None) => "receiver stopped".into(),
     };
-    let applier = match &replica.applier {
-        Applier::On => String::new(),
-        Applier::Off => "applier stopped".into(),
-        Applier::Broken { code, text } => with("applier broken", code, text),
+    let applier = match (&replica.applier, hold) {
+        (Applier::Broken { code, text }, _) => with("applier broken", code, text),
+        (Applier::On | Applier::Off, Some(hold)) => held(hold),
+        (Applier::Off, None) => "applier stopped".into(),
+        (Applier::On, None) if replica.delay_seconds > 0 => {
+            format!("delayed by {} s", replica.delay_seconds)
+        }
+        (Applier::On, None) => String::new(),
     };
     match (receiver.is_empty(), applier.is_empty()) {
         (true, true) => "replicates".into(),

@@ -93,6 +93,8 @@ pub struct ClusterView {
     /// The servers whose applier this manager has seen fail, each with [`crate::model::RowsDoubt::errors`] at that time. The
     /// error is on record once that number differs.
     pub applier_errors: BTreeMap<ServerName, u32>,
+    /// The holds that this manager has seen, and that are not on record yet.
+    pub holds: BTreeMap<ServerName, crate::model::Hold>,
     /// The epoch and the presence of an attempt at the last probe, and since when this manager has seen them so. An older probe
     /// may show the roles from before a failover.
     pub stage: Option<((crate::model::Epoch, bool), Mono)>,
@@ -328,6 +330,8 @@ pub struct StepOptions {
     pub keeps_source: bool,
     /// A stopped applier is started: policy says so, or an earlier step may have stopped it.
     pub starts_applier: bool,
+    /// A person holds the applier, and this step must not start it.
+    pub is_held: bool,
     /// No step of the managers has stopped the server's receiver. If it is stopped, it stays stopped.
     pub keeps_receiver: bool,
     /// The mode does not rest on counting stopped ackers.

@@ -161,8 +161,8 @@ impl Blocker {
                 "{replica} must apply its relay log before it is repointed, and the global read lock or MASTER_DELAY keeps it from that"
             ),
             Blocker::DonorHeld { donor } => format!(
-                "it lacks transactions that only {donor} has received, and {donor} cannot pass them on because of its filters, \
-                 its errant transactions, or an applier that is delayed or has failed"
+                "it may lack transactions that only {donor} has received, and {donor} cannot pass them on because of its filters, \
+                 its errant transactions, or an applier that is delayed, is held or has failed"
             ),
             Blocker::NoLogin => {
                 "the writer VIP could not move to its host, which refuses the leader's SSH login"

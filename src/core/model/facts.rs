@@ -237,6 +237,9 @@ pub struct ReplicaFacts {
     /// `SQL_Delay`: how long it is told to wait before it applies what it has received, in seconds.
     #[serde(default)]
     pub delay_seconds: u64,
+    /// The applier's `UNTIL` clause, as far as the server shows it: no server shows the GTIDs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
     /// Heartbeats counted since the receiver started; moves while the source is heard.
     pub heartbeats: u64,
     /// `Auto_Position`; on MariaDB `Using_Gtid`.

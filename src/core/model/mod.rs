@@ -18,6 +18,7 @@ pub mod escape;
 pub mod extra;
 pub mod facts;
 pub mod gtid;
+mod hold;
 pub mod hook;
 pub mod id;
 pub mod identity;
@@ -89,6 +90,7 @@ pub use facts::{
     ReplicaFacts, ReplicaSettings, SemiSync, ServerFacts,
 };
 pub use gtid::{GtidSet, Interval, Logs, Origin, PositionMapping};
+pub use hold::Hold;
 pub use hook::{HookCall, HookDefinition, HookEvent, HookPassword, MhaHook, MhaScript};
 pub use id::{ClusterName, Epoch, FailoverId, ManagerId, Nonce, ServerName, StepId, Term, Token};
 pub use interference::Interference;

@@ -6,6 +6,7 @@ use super::{
     applier::Appliers,
     catch_up::CatchUp,
     change,
+    hold::Holds,
     interference::Interferences,
     rest,
     surplus::{self, Surplus},
@@ -43,6 +44,7 @@ pub(super) struct Watch {
     surplus: Surplus,
     interferences: Interferences,
     appliers: Appliers,
+    holds: Holds,
     /// The primary that the observations were last compared with.
     primary: Option<ServerName>,
     /// The leader's newest question, without the answers.
@@ -201,13 +203,14 @@ impl Watch {
         let has_new_surplus = is_primary && self.surplus.record(&mut self.view, &look);
         let has_interference = self.interferences.record((state, &mut self.view), &look, now);
         let has_error = self.appliers.record((state, &mut self.view), &look);
+        let has_hold = self.holds.record((state, &mut self.view), &look);
         let before = self.view.replace_probe(look, now);
         let is_news = change::is_news(before, &self.view.observations[&server]);
         self.view.vouched = self.vouches.standing(self.view.observations.values());
         self.view.unarmed = self.vouches.unarmed();
         self.view.committed =
             state.primary().map(|it| self.vouches.committed(it)).unwrap_or_default();
-        is_news || has_new_surplus || has_interference || has_error
+        is_news || has_new_surplus || has_interference || has_error || has_hold
     }
 
     /// Drops the findings about an earlier primary's transactions. The record supplies them while the primary does not answer.

@@ -6,6 +6,7 @@ mod ballot;
 mod catch_up;
 pub mod change;
 mod cluster;
+mod hold;
 mod interference;
 mod leadership;
 pub mod monitor_lock;

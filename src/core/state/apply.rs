@@ -156,6 +156,10 @@ impl GroupState {
             Command::DoubtRows { cluster, server, reason, error } => {
                 self.cluster_mut(&cluster)?.raise_doubt(&server, reason, error)
             }
+            Command::NoteHold { cluster, server, hold } => {
+                self.cluster_mut(&cluster)?.member_mut(&server)?.hold = hold;
+                Ok(Reply::Ok)
+            }
             Command::NoteEntrant { cluster, epoch, server, started_at } => {
                 self.cluster_mut(&cluster)?.note_entrant(epoch, &server, started_at)
             }

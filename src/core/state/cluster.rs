@@ -146,6 +146,9 @@ pub struct Member {
     /// See [`crate::model::MissingRows::Crashed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_crashed_unflushed: bool,
+    /// A person's hold on its applier.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<crate::model::Hold>,
 }
 
 fn is_zero(count: &u32) -> bool {
@@ -428,6 +431,7 @@ impl Member {
             entrant: None,
             relaxed: None,
             has_crashed_unflushed: false,
+            hold: None,
         }
     }
 }

@@ -479,6 +479,15 @@ pub enum Command {
         /// The start of its mysqld. `None` ends the note.
         started_at: Option<u64>,
     },
+    /// Sets [`super::Member::hold`].
+    NoteHold {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// `None` ends the hold.
+        hold: Option<crate::model::Hold>,
+    },
     /// Adds a reason to the doubt about a server's rows.
     DoubtRows {
         /// The cluster.
@@ -579,6 +588,7 @@ impl Command {
             | Command::RenewIdentity { cluster, .. }
             | Command::NoteFlushing { cluster, .. }
             | Command::DoubtRows { cluster, .. }
+            | Command::NoteHold { cluster, .. }
             | Command::NoteEntrant { cluster, .. }
             | Command::LeaveOut { cluster, .. } => Some(cluster),
             Command::Access { .. } | Command::Upgrade { .. } | Command::AdvanceTime { .. } => None,
@@ -599,6 +609,7 @@ impl Command {
                 GroupState::OUTLASTS_QUIET
             }
             Command::DoubtRows { .. } | Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
+            Command::NoteHold { .. } => GroupState::OUTLASTS_QUIET,
             Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,
             Command::OpenAttempt { .. }
             | Command::Elect { .. }
@@ -693,6 +704,7 @@ impl Command {
             Command::RenewIdentity { .. } => "renew_identity",
             Command::NoteFlushing { .. } => "note_flushing",
             Command::DoubtRows { .. } => "doubt_rows",
+            Command::NoteHold { .. } => "note_hold",
             Command::NoteEntrant { .. } => "note_entrant",
             Command::Routine { .. } => "routine",
             Command::Access { .. } => "access",

@@ -5,6 +5,7 @@
 
 pub(super) mod channel;
 mod durability;
+pub(super) mod hold;
 pub(super) mod next;
 mod outside;
 pub(super) mod rebuild;
@@ -149,6 +150,16 @@ pub fn is_of_promotion(order: &StepOrder) -> bool {
 
 /// The next action. `seen` holds the witnesses that answered.
 pub fn next(
+    order: &StepOrder,
+    facts: &ServerFacts,
+    seen: &BTreeMap<ServerName, ServerFacts>,
+    run: &Run,
+) -> Next {
+    let next = towards_goal(order, facts, seen, run);
+    if run.is_held { hold::limit(order, facts, next) } else { next }
+}
+
+fn towards_goal(
     order: &StepOrder,
     facts: &ServerFacts,
     seen: &BTreeMap<ServerName, ServerFacts>,

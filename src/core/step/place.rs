@@ -47,7 +47,7 @@ pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -
     }
     match (&replica.receiver, &replica.applier) {
         (Receiver::Off, _) => through(replica, run).unwrap_or(Next::Met),
-        (Receiver::On | Receiver::Connecting, Applier::Off) if run.acts == 0 => {
+        (Receiver::On | Receiver::Connecting, Applier::Off) if run.acts == 0 && !run.is_held => {
             Next::Act(SqlAction::StartApplier)
         }
         (Receiver::On | Receiver::Connecting, _) => match has_last_writes(order, facts, run) {

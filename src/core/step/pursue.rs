@@ -76,6 +76,8 @@ struct Pursuit<'a, P: Ports> {
     before_stop: Option<Box<ServerFacts>>,
     /// When a switchover first probed its candidate in this run, and how many transactions that server had executed.
     candidate_at: Option<(Mono, u64)>,
+    /// The number of actions before the last probe, if the applier ran at that probe.
+    applied_at: Option<usize>,
     /// The host has a folder with a copy of this run that is not in place.
     has_folder: bool,
     /// This run has stopped replication for a copy, and no file has moved since.
@@ -118,7 +120,7 @@ pub(super) async fn pursue<P: Ports>(
         session,
         began,
         deadline: now.plus(order.deadline),
-        run: goal::Run::default(),
+        run: goal::Run { is_held: order.step_options.is_held, ..goal::Run::default() },
         waits_since: now,
         amount: None,
         moved_at: began,
@@ -131,6 +133,7 @@ pub(super) async fn pursue<P: Ports>(
         sent: None,
         before_stop: None,
         candidate_at: None,
+        applied_at: None,
         has_folder: false,
         has_stopped_for_copy: false,
         notes: Notes::default(),
@@ -152,6 +155,7 @@ impl<P: Ports> Pursuit<'_, P> {
         self.run.witnesses = acknowledging.len();
         self.check_whole(&probe.facts)?;
         self.note_progress(&probe.facts);
+        self.note_hold(&probe.facts);
         self.share_last_writes(&probe.facts);
         self.measure_candidate(&probe);
         self.run.waited = self.now().since(self.waits_since);
@@ -373,6 +377,13 @@ impl<P: Ports> Pursuit<'_, P> {
                 ports.moved(&order.place.cluster, order.record.id, rescue.done(&facts.executed));
             }
         }
+    }
+
+    fn note_hold(&mut self, facts: &ServerFacts) {
+        let was_applying = self.applied_at == Some(self.run.acts);
+        self.run.is_held |= goal::hold::is_shown(self.order, facts, was_applying);
+        let applies = facts.replica.as_ref().is_some_and(|link| link.applier == Applier::On);
+        self.applied_at = applies.then_some(self.run.acts);
     }
 
     fn measure_candidate(&mut self, probe: &Probe) {

@@ -517,6 +517,7 @@ impl State {
             is_untold: false,
             lag_seconds: Some(0),
             delay_seconds: 0,
+            until: None,
             heartbeats: 0,
             auto_position: true,
             filters: String::new(),

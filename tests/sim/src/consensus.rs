@@ -538,6 +538,7 @@ fn told(command: &Command) -> String {
         Command::Guard { server, .. } | Command::Lapse { server, .. } => format!(" {server}"),
         Command::SetAside { server, seen, .. } => format!(" {server} {seen:?}"),
         Command::DoubtRows { server, reason, .. } => format!(" {server} {}", reason.code()),
+        Command::NoteHold { server, hold, .. } => format!(" {server} {hold:?}"),
         Command::Readopt { primary, .. } => format!(" {primary}"),
         Command::Pause { .. }
         | Command::LearnFiles { .. }

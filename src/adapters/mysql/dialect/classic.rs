@@ -81,6 +81,7 @@ pub(super) fn replica(row: &Named<'_>, told: Told) -> Result<ReplicaFacts, Odd> 
         lag_seconds: lag.map(|text| parse("Seconds_Behind_Master", &text)).transpose()?,
         // MySQL 5.5 has none.
         delay_seconds: row.value("SQL_Delay").unwrap_or_default(),
+        until: super::until::read(row),
         heartbeats: told.heartbeats,
         auto_position: told.by_gtid,
         filters: filters(row)?,

@@ -21,6 +21,7 @@ pub(super) mod release_waits;
 mod sessions8;
 mod settings;
 mod terms;
+mod until;
 
 pub(super) use self::{
     mysql8::options as link_options,

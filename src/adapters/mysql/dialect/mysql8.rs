@@ -388,6 +388,7 @@ fn replica(replies: &Replies<'_>) -> Result<Option<ReplicaFacts>, Odd> {
         is_untold: false,
         lag_seconds: lag.map(|text| parse("Seconds_Behind_Source", &text)).transpose()?,
         delay_seconds: row.value("SQL_Delay")?,
+        until: super::until::read(&row),
         heartbeats: link.as_ref().map_or(Ok(0), |it| it.value("heartbeats"))?,
         auto_position: row.flag("Auto_Position")?,
         filters: filters(&row)?,

@@ -118,6 +118,7 @@ fn replica_of_mariadb_is_read() {
             is_untold: false,
             lag_seconds: Some(0),
             delay_seconds: 0,
+            until: None,
             heartbeats: 4,
             auto_position: true,
             filters: String::new(),

@@ -58,6 +58,7 @@ fn whole_field_of_two_equal_servers_is_ranked_in_the_operators_order() {
         beside: Default::default(),
         diverged: Default::default(),
         held: Default::default(),
+        immovable: Default::default(),
         recallable: Default::default(),
         harmless: Default::default(),
         unfollowable: Default::default(),

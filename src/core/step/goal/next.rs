@@ -40,6 +40,8 @@ pub struct Run {
     pub closed_with: Option<(GtidSet, Micros)>,
     /// The GTIDs that this run last copied to the server for execution.
     pub brought: Option<GtidSet>,
+    /// A person holds the applier, by the order or by a probe of this run. No action may start it.
+    pub is_held: bool,
     /// [`super::is_applier_held`], at the first probe of this run.
     pub is_applier_held: bool,
     /// [`super::is_receiver_held`], at the first probe of this run.

@@ -48,10 +48,11 @@ pub(super) fn catch_up(
     {
         return Next::Act(skip);
     }
-    // A delayed donor first sends the transactions that it has executed. Its relay logs then hold all the others.
+    // A delayed or stopped donor first sends the transactions that it has executed. Its relay logs then hold all the others.
     let is_delayed = |it: &ServerFacts| {
-        it.replica.as_ref().is_some_and(|link| link.delay_seconds > order.deadline.0 / 1_000_000)
-            && lacks.common(&it.executed).is_empty()
+        it.replica.as_ref().is_some_and(|link| {
+            link.delay_seconds > order.deadline.0 / 1_000_000 || link.applier == Applier::Off
+        }) && lacks.common(&it.executed).is_empty()
     };
     let is_sooner = has_channels(facts)
         && (!has_failed || theirs.is_some_and(is_delayed))

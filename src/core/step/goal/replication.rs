@@ -29,8 +29,12 @@ pub(super) fn stop_receiver(order: &StepOrder, facts: &ServerFacts, run: &Run) -
         && order.step_options.keeps_receiver
         && facts.has_receiver_stopped_on_request();
     match (facts.family(), facts.is_receiver_off(), applier) {
-        (Family::MariaDb, false, Some(Applier::Off)) if run.acts == 0 => {
+        (Family::MariaDb, false, Some(Applier::Off)) if run.acts == 0 && !run.is_held => {
             return Next::Act(SqlAction::StartApplier);
+        }
+        // The relay log is lost once the applier reaches its limit, so it must not count as received.
+        (Family::MariaDb, true, Some(Applier::On)) if run.is_held => {
+            return Next::Act(SqlAction::StopApplier);
         }
         (Family::MariaDb, true, Some(_)) if run.acts == 0 && !is_left_alone => {
             return Next::Act(SqlAction::StopReceiver);
@@ -223,7 +227,8 @@ impl Repoint<'_> {
         let has_half =
             facts.has_one_channel() && new_link.is_some_and(|link| link.applier.is_cut_short());
         let stays = order.step_options.relays.contains(source) && new_link.is_none();
-        (run.is_applier_held || has_half) && (can_resend || stays)
+        run.is_held && new_link.is_none()
+            || (run.is_held || run.is_applier_held || has_half) && (can_resend || stays)
     }
 
     /// Sets the channel's source, its password and the semi-sync flag.
@@ -278,10 +283,12 @@ impl Repoint<'_> {
             return Some(Next::Act(skip));
         }
         if run.is_receiver_held && facts.is_receiver_off() {
-            return Some(match run.has_stopped_applier && replica.applier == Applier::Off {
-                true => Next::Act(SqlAction::StartApplier),
-                false => Next::Met,
-            });
+            return Some(
+                match run.has_stopped_applier && !run.is_held && replica.applier == Applier::Off {
+                    true => Next::Act(SqlAction::StartApplier),
+                    false => Next::Met,
+                },
+            );
         }
         start_at_filtered(theirs, facts, run).map(Next::Act)
     }
@@ -304,7 +311,9 @@ impl Repoint<'_> {
             // This step may have stopped the applier while it waited for the rest of a transaction. The new source sends
             // that rest.
             (_, _, applier)
-                if applier.is_cut_short() && run.last != Some(SqlAction::StartReplica) =>
+                if applier.is_cut_short()
+                    && !run.is_held
+                    && run.last != Some(SqlAction::StartReplica) =>
             {
                 Next::Act(SqlAction::StartReplica)
             }
@@ -359,7 +368,9 @@ fn renew_password(order: &StepOrder, facts: &ServerFacts, link: &ReplicaFacts, r
     let may_apply = facts.changes_links();
     match (&link.receiver, &link.applier) {
         (Receiver::On | Receiver::Connecting, _) => Next::Act(SqlAction::StopReceiver),
-        (Receiver::Off, _) if !may_apply && !is_level(link, facts, run) => applying(link),
+        (Receiver::Off, _) if !may_apply && !run.is_held && !is_level(link, facts, run) => {
+            applying(link)
+        }
         (Receiver::Off, Applier::On) if !may_apply => Next::Act(SqlAction::StopApplier),
         (Receiver::Off, _) => {
             let account = order.place.server.replication_account.clone();
@@ -502,12 +513,17 @@ pub(super) fn aim(
     let may_tear =
         facts.conditions.has_partial_transaction && order.step_options.has_nontransactional_tables;
     let may_run = options.is_some() && facts.changes_links() && replica.auto_position && !may_tear;
-    if may_run && replica.applier == Applier::On {
+    // The position in an `UNTIL` clause means nothing in the binlog of another source.
+    if may_run && !run.is_held && replica.applier == Applier::On {
         return Some(Next::Act(SqlAction::RepointReceiver {
             host: place.server.host.clone(),
             port: place.server.port,
             account: order.place.server.replication_account.clone(),
         }));
+    }
+    // MariaDB shows no relay log once both threads have stopped.
+    if run.is_held && !run.is_applier_held && facts.family() == Family::MariaDb {
+        return Some(Next::Impossible(super::hold::HELD.into()));
     }
     if !is_level(replica, facts, run) && !run.is_applier_held {
         return Some(applying(replica));

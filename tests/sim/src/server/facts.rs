@@ -130,6 +130,7 @@ impl Server {
             is_untold: false,
             lag_seconds: (link.applier == Applier::On).then_some(lag_seconds),
             delay_seconds: if self.config.is_delayed { 3600 } else { 0 },
+            until: None,
             heartbeats: link.heartbeats,
             auto_position: true,
             filters: filter.unwrap_or_default().into(),

@@ -19,7 +19,7 @@ use crate::{
             check::{self, Effect, Subject},
             doubt, errant, filter,
             fitness::{self, Purpose, Unfit},
-            no_log_updates, places, witness, xa,
+            hold, no_log_updates, places, witness, xa,
         },
         view::{ClusterView, OperatorRequest},
     },
@@ -60,6 +60,8 @@ pub struct Field {
     /// The servers whose binary logs will not have all that they have received. Their appliers are delayed, blocked or stopped,
     /// or may have skipped a transaction that `best` lacks.
     pub held: BTreeSet<ServerName>,
+    /// The servers that could follow `best` only if the applier ran that a person holds.
+    pub immovable: BTreeSet<ServerName>,
     /// The servers that are set aside, and may acknowledge if the others are too few.
     pub recallable: BTreeSet<ServerName>,
     /// The servers of `tolerated` whose errant transactions change no row.
@@ -182,13 +184,20 @@ pub(crate) fn rank_for(
         case.facts(name)
             .and_then(|it| it.replica.as_ref())
             .is_some_and(|it| it.delay_seconds > 0 || it.applier != crate::model::Applier::On)
+            || hold::binds_attempts(cluster, seen, name)
             || crate::decide::rules::server::readiness::blockages(seen, name, case.view.now)
                 .next()
                 .is_some()
             || of_best.is_some_and(|it| doubt::of_donor(case, name, it).is_some())
     };
+    let is_immovable = |name: &&ServerName| {
+        let both = seen.last_answer(name).zip(best.as_ref().and_then(|it| seen.last_answer(it)));
+        hold::binds_attempts(cluster, seen, name)
+            && !both.is_some_and(|(facts, source)| hold::can_move(facts, source))
+    };
     let harmless = tolerated.iter().filter(|(name, set)| !errant::may_change_rows(case, name, set));
     Field {
+        immovable: received.keys().filter(is_immovable).cloned().collect(),
         harmless: harmless.map(|(name, _)| name.clone()).collect(),
         stand_ins: best.iter().flat_map(|it| witness::stand_ins(case, it)).collect(),
         beside: best.iter().flat_map(|it| witness::beside::of(case, it)).collect(),

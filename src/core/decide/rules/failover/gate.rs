@@ -15,12 +15,15 @@ use crate::{
                 ackers, crash,
                 fault::Fault,
                 fitness::{self, Purpose},
-                hosts, lease, mariadb, member, places, vouch, witness,
+                hold, hosts, lease, mariadb, member, places, vouch, witness,
             },
         },
         view::{ClusterView, OperatorRequest, View},
     },
-    model::{Applier, GtidSet, Micros, Mode, PrimaryTerm, Refusal, ServerName, Tally, majority},
+    model::{
+        Applier, Blocker, Family, GtidSet, Micros, Mode, PrimaryTerm, Refusal, ServerName, Tally,
+        majority,
+    },
     state::ClusterState,
 };
 
@@ -257,8 +260,39 @@ pub(crate) fn feasible_by(
     let ackers = |left| if accepts_loss { usize::MAX } else { left };
     reached.retain(|name| !witness::has_disk_fault(case, name));
     out.extend(choice(cluster, &reached, &field, wanted, ackers));
+    out.extend(held_donor(case, fault, (&received, &holdings), &field));
     out.extend(missing_replicas(case));
     out
+}
+
+/// A MySQL replica whose applier is held can pass its transactions on only over SSH, from its relay logs. This is the refusal if
+/// the candidate needs them, or may need them after this fault. MariaDB's relay log does not count, because a stop discards it.
+fn held_donor(
+    case: Case<'_>,
+    fault: Fault,
+    (received, holdings): (&BTreeMap<ServerName, GtidSet>, &witness::Holdings),
+    field: &candidate::Field,
+) -> Option<Refusal> {
+    let Case { cluster, seen, .. } = case;
+    let is_mute = |name: &ServerName| {
+        hold::binds_attempts(cluster, seen, name) && seen.logins.get(name) != Some(&Ok(()))
+    };
+    let is_needed = |name: &ServerName| {
+        let Some(facts) = case.facts(name).filter(|it| it.family() == Family::Mysql) else {
+            return false;
+        };
+        let others = received.iter().filter(|(it, _)| !is_mute(it)).map(|(_, set)| set);
+        let others = GtidSet::union_of(others.chain([&facts.executed]));
+        let at_hand = witness::reach(holdings, &field.diverged, &others).held;
+        match fault {
+            Fault::Present => !facts.received().common(&field.target).beyond(&at_hand).is_empty(),
+            Fault::Process | Fault::ProcessAndLeader | Fault::Host => {
+                cluster.primary_term().is_some_and(|it| it.acks == 1 && it.ackers.contains(name))
+            }
+        }
+    };
+    let donor = received.keys().find(|it| is_mute(it) && is_needed(it))?.clone();
+    Some(Refusal::NotReady { server: field.best.clone()?, blocker: Blocker::DonorHeld { donor } })
 }
 
 /// The cause behind a refusal, if a witness does not count because of the transactions in its copy.
@@ -541,6 +575,7 @@ pub fn ackers_for(
         let found = if field.formers.contains(name) { found.once_rejoined() } else { found };
         let found = if field.recallable.contains(name) { found.once_recalled() } else { found };
         found.allows(Purpose::Acker)
+            && !field.immovable.contains(name)
             && (!field.errant.contains_key(name) || field.tolerated.contains_key(name))
     };
     let mut ackers = cluster.definition.ackers_of(candidate);

@@ -9,7 +9,9 @@ use crate::{
         case::Case,
         rules::{
             routing::listing,
-            server::{chain, copy, errant, filter, no_log_updates, readiness, stopped, traits},
+            server::{
+                chain, copy, errant, filter, hold, no_log_updates, readiness, stopped, traits,
+            },
         },
         view::{ClusterView, LastWrites, Move, StepOptions, StepOrder, place},
     },
@@ -169,6 +171,10 @@ fn step_options(case: Case<'_>, step: &StepRecord) -> StepOptions {
             .unwrap_or_default(),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),
+        is_held: match cluster.attempt {
+            Some(_) => hold::binds_attempts(cluster, seen, &step.target),
+            None => hold::of(cluster, seen, &step.target).is_some(),
+        },
         keeps_receiver: stopped::is_not_ours(cluster, &step.target),
         is_uncounted: !cluster.definition.mode.counts_acks(),
         is_read_locked: is_read_locked(seen, &step.target),

@@ -109,6 +109,7 @@ pub fn switch(
         look(name).is_some_and(|facts| {
             facts.replica.as_ref().is_some_and(|it| {
                 it.applier != crate::model::Applier::On
+                    || it.until.is_some()
                     || it.delay_seconds > 0 && !facts.changes_links()
             })
         })

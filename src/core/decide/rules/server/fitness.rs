@@ -47,6 +47,8 @@ pub(crate) enum Unfit {
     Gap,
     /// It has restarted after it was seen with a relaxed redo log, so it may have [`MissingRows::Crashed`].
     Unexamined,
+    /// A person [holds](super::hold) its applier.
+    Held,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +72,7 @@ impl Unfit {
             Self::Rows(HalfStatement)             => [Bars,      Allows, Bars, Allows],
             Self::AwaitsRestart                   => [Bars,      Allows, Allows, Allows],
             Self::RepeatsGtids                    => [Bars,      Allows, Allows, Allows],
+            Self::Held                            => [Bars,      Allows, Bars, Allows],
             Self::Gap                             => [Bars,      Allows, Bars, Bars],
             Self::Rows(Unflushed | Unlogged)      => [RanksLast, Allows, Bars, Bars],
             Self::Rows(Crashed) | Self::Unexamined => [RanksLast, Allows, Bars, Bars],
@@ -104,6 +107,7 @@ impl Unfit {
             }
             Self::AwaitsRestart => "its mysqld must restart to take its new server_uuid",
             Self::RepeatsGtids => "it would use GTIDs again that a reader may already have",
+            Self::Held => "a person holds its applier",
             Self::Gap => "it has skipped transactions of an earlier primary",
             Self::Unexamined => "it has restarted after relaxed flushing, and is not examined yet",
         }
@@ -135,6 +139,7 @@ pub(crate) fn known(cluster: &ClusterState, seen: &ClusterView, server: &ServerN
     let shown = [
         (Unfit::Unexamined, is_unexamined),
         (Unfit::SetAside, is_changed),
+        (Unfit::Held, super::hold::binds_attempts(cluster, seen, server)),
         (
             Unfit::Rows(MissingRows::HistoryReplaced),
             !found.has(Unfit::Rows(MissingRows::HistoryReplaced))

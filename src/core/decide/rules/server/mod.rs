@@ -17,6 +17,7 @@ pub(crate) mod fitness;
 pub(crate) mod gap;
 pub mod harden;
 pub(crate) mod history;
+pub mod hold;
 pub(crate) mod hosts;
 pub mod identity;
 pub mod lag;

@@ -293,7 +293,9 @@ impl Vouches {
             return None;
         }
         let ids = &facts.conditions.applier_ids;
-        let applies = link.is_some_and(|it| it.applier == Applier::On) && !ids.is_empty();
+        // An applier with `UNTIL` stops at any moment.
+        let applies = link.is_some_and(|it| it.applier == Applier::On && it.until.is_none())
+            && !ids.is_empty();
         let is_first = self.repointed.remove(server) && applies;
         match self.appliers.get(server).filter(|(known, _)| applies && known == ids) {
             Some((_, since)) => Some(since.plus(HEAD_START)),

@@ -7,7 +7,7 @@ use crate::{
         case::Case,
         rules::{
             failover::candidate,
-            server::{ackers, member, witness},
+            server::{ackers, hold, member, witness},
         },
         view::View,
     },
@@ -23,6 +23,9 @@ pub fn unsettled(view: &View, name: &ClusterName) -> Vec<String> {
     let Case { cluster, .. } = case;
     let Some(primary) = cluster.primary() else { return vec!["no primary is known".into()] };
     let of_server = |server: &ServerName| {
+        if let Some(hold) = hold::of(cluster, case.seen, server) {
+            return Some(format!("{server} does not replicate: {}", hold.sentence()));
+        }
         let Some(facts) = case.facts(server) else {
             return Some(format!("{server} does not answer"));
         };

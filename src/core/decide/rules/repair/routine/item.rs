@@ -7,7 +7,7 @@ use super::{
 use crate::{
     decide::{
         case::Case,
-        rules::server::{ackers, member},
+        rules::server::{ackers, hold, member},
     },
     model::{
         Applier, GtidSet, Micros, Receiver, ServerName, StepKind, Task,
@@ -219,6 +219,9 @@ fn drain<'a>(turn: Turn<'a>, server: &ServerName) -> Verdict<'a> {
 
 fn out_of_service(Turn { case, primary, .. }: Turn<'_>, server: &ServerName) -> Option<String> {
     let definition = &case.cluster.definition;
+    if let Some(hold) = hold::of(case.cluster, case.seen, server) {
+        return Some(format!("{server} does not replicate: {}", hold.sentence()));
+    }
     let Some(facts) = case.facts(server) else { return Some(format!("{server} does not answer")) };
     let link = facts
         .replica

@@ -4,7 +4,7 @@
 use crate::{
     decide::{
         case::Case,
-        rules::server::{errant, member},
+        rules::server::{errant, hold, member},
         view::Move,
     },
     model::{Applier, Family, GtidSet, Receiver, ServerFacts, ServerName, StepKind},
@@ -19,6 +19,7 @@ fn with_inert<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFact
     let found = member::errant(case.facts(&primary.name).filter(|it| it.is_writable())?, facts);
     let is_due = !found.is_empty()
         && cluster.pause.is_none()
+        && hold::of(cluster, case.seen, server).is_none()
         && cluster.members.get(server)?.left_out.is_none()
         && facts.replica.as_ref()?.follows(primary)
         && !errant::may_change_rows(case, server, &found);

@@ -28,7 +28,9 @@ use crate::{
             detection::verdict,
             failover::order,
             repair::heal,
-            server::{ackers, aside, crash, doubt, harden, identity, lease, next::Next, owner},
+            server::{
+                ackers, aside, crash, doubt, harden, hold, identity, lease, next::Next, owner,
+            },
         },
         view::Move,
     },
@@ -82,6 +84,7 @@ pub(crate) fn records(case: Case<'_>) -> impl Iterator<Item = Move> {
             of_data
                 .into_iter()
                 .chain(doubt::record(case, it))
+                .chain(hold::record(case, it))
                 .chain(crate::decide::rules::server::new_acker::record(case, it))
         })
         .map(Move::propose)
