@@ -424,7 +424,7 @@ fn rank_of_step(goal: &StepKind) -> u8 {
             HookEvent::Opened | HookEvent::Closing => 1,
             HookEvent::Promoting => 5,
             HookEvent::Published | HookEvent::Finished => 7,
-            HookEvent::Undone => 9,
+            HookEvent::Undone | HookEvent::Alert => 9,
         },
         _ => 10,
     }

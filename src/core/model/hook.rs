@@ -27,17 +27,20 @@ pub enum HookEvent {
     Finished,
     /// The attempt was given up, and everything is put back.
     Undone,
+    /// No moment of an attempt: see [`super::alert`].
+    Alert,
 }
 
 impl HookEvent {
     /// All, in order of time.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Opened,
         Self::Closing,
         Self::Promoting,
         Self::Published,
         Self::Finished,
         Self::Undone,
+        Self::Alert,
     ];
 
     /// As written in definitions and told to scripts.
@@ -49,6 +52,7 @@ impl HookEvent {
             Self::Published => "published",
             Self::Finished => "finished",
             Self::Undone => "undone",
+            Self::Alert => "alert",
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod account_change;
 mod agent;
+pub mod alert;
 mod apply_rate;
 pub mod audit;
 mod audit_kind;

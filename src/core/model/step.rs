@@ -371,6 +371,7 @@ impl StepKind {
                     HookEvent::Promoting => &[Promote, Repoint],
                     HookEvent::Published | HookEvent::Finished => &[Repoint],
                     HookEvent::Undone => &[Undo],
+                    HookEvent::Alert => &[],
                 };
                 (if call.mail.is_some() { "mail" } else { "hook" }, Server, stages)
             }

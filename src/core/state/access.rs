@@ -105,7 +105,7 @@ impl Access {
     pub const AUDIT_ENTRIES: usize = 1000;
 
     /// The most characters in a text of the audit log.
-    const TEXT: usize = 300;
+    pub const TEXT: usize = 300;
 
     /// The token with this hash that has not expired, and its name.
     pub fn token(&self, sha256: &str, now_s: u64) -> Option<(&str, Role)> {

@@ -99,6 +99,15 @@ impl GroupState {
             Command::LeaveOut { cluster, server, by } => {
                 self.cluster_mut(&cluster)?.leave_out(&server, by, format)
             }
+            Command::Drain { cluster, server, by, reason } => {
+                let cluster = self.cluster_mut(&cluster)?;
+                cluster.leave_out(&server, Some(by), format)?;
+                cluster.member_mut(&server)?.drain_reason = reason;
+                Ok(Reply::Ok)
+            }
+            Command::NoteAlert { cluster, receiver, before, alerted } => {
+                self.cluster_mut(&cluster)?.note_alert(receiver, before, alerted)
+            }
             Command::Abandon { cluster, epoch, why, at_us, calls } => {
                 self.cluster_mut(&cluster)?.abandon(epoch, (why, calls), (at_us, term), format)
             }

@@ -320,6 +320,7 @@ impl ClusterState {
                 continue;
             }
             member.left_out = left_out.clone().filter(|_| replaced.contains(name));
+            member.drain_reason.clear();
             member.aside = None;
             if replaced.contains(name) || member.standing == Standing::Member {
                 member.standing = Standing::Former { vips_dropped };

@@ -92,6 +92,9 @@ pub struct Member {
     /// Errant transactions with which it may replicate, because the primary's commits needed its acknowledgements.
     #[serde(default, skip_serializing_if = "GtidSet::is_empty")]
     pub tolerated: GtidSet,
+    /// The reason for its last drain. It counts only while [`Self::drained_by`] names an operator.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub drain_reason: String,
     /// The end of its drain, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drain_ends_ms: Option<u64>,
@@ -235,6 +238,9 @@ pub struct ClusterState {
     /// The last pass over one schema or table that has begun beside another pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Shared<Pass>>,
+    /// What each receiver of alerts knows, by its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub alerted: BTreeMap<String, crate::model::alert::Alerted>,
     /// Number of the next step.
     pub next_seq: u64,
 }
@@ -271,6 +277,7 @@ impl ClusterState {
             pass: None,
             check: None,
             owed_calls: Vec::new(),
+            alerted: BTreeMap::new(),
             next_seq: 1,
         };
         cluster.record_witnesses();
@@ -395,6 +402,11 @@ impl Member {
             && self.rejoin.as_ref().is_some_and(|it| it.discard == Discard::All)
     }
 
+    /// The operator who has drained the server.
+    pub fn drained_by(&self) -> Option<&Actor> {
+        self.left_out.as_ref().filter(|it| **it != Actor::Group)
+    }
+
     /// A server that was never seen.
     pub fn unseen() -> Self {
         Self {
@@ -415,6 +427,7 @@ impl Member {
             is_torn: false,
             is_half_rebuilt: false,
             tolerated: GtidSet::empty(),
+            drain_reason: String::new(),
             drain_ends_ms: None,
             amendment: None,
             proved_ms: None,

@@ -291,6 +291,28 @@ pub enum Command {
         /// Who works on it; `None`: it comes back.
         by: Option<Actor>,
     },
+    /// [`Command::LeaveOut`] with a reason.
+    Drain {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The server.
+        server: ServerName,
+        /// Who works on it.
+        by: Actor,
+        /// Why; shown in status.
+        reason: String,
+    },
+    /// Sets one entry of [`super::ClusterState::alerted`].
+    NoteAlert {
+        /// The cluster.
+        cluster: ClusterName,
+        /// The receiver's name.
+        receiver: String,
+        /// The value that the decision was made on.
+        before: Option<crate::model::alert::Alerted>,
+        /// The new value.
+        alerted: crate::model::alert::Alerted,
+    },
     /// Ends an attempt in stage promote. The candidate stays the primary on record.
     Abandon {
         /// The cluster.
@@ -569,6 +591,8 @@ impl Command {
             | Command::DropRepair { cluster, .. }
             | Command::Quarantine { cluster, .. }
             | Command::Rejoin { cluster, .. }
+            | Command::Drain { cluster, .. }
+            | Command::NoteAlert { cluster, .. }
             | Command::Abandon { cluster, .. }
             | Command::EndInterval { cluster }
             | Command::NoteInterval { cluster, .. }
@@ -611,6 +635,7 @@ impl Command {
             Command::DoubtRows { .. } | Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
             Command::NoteHold { .. } => GroupState::OUTLASTS_QUIET,
             Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,
+            Command::Drain { .. } | Command::NoteAlert { .. } => GroupState::ALERTS,
             Command::OpenAttempt { .. }
             | Command::Elect { .. }
             | Command::DropRepair { .. }
@@ -686,6 +711,8 @@ impl Command {
             Command::Quarantine { .. } => "quarantine",
             Command::Rejoin { .. } => "rejoin",
             Command::LeaveOut { .. } => "leave_out",
+            Command::Drain { .. } => "drain",
+            Command::NoteAlert { .. } => "note_alert",
             Command::Abandon { .. } => "abandon",
             Command::EndInterval { .. } => "end_interval",
             Command::NoteInterval { .. } => "note_interval",

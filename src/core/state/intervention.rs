@@ -91,6 +91,7 @@ impl ClusterState {
                 tls_key: member.tls_key.take(),
                 standing: Standing::Former { vips_dropped: false },
                 left_out: member.left_out.take(),
+                drain_reason: std::mem::take(&mut member.drain_reason),
                 drain_ends_ms: member.drain_ends_ms,
                 aside: member.aside,
                 is_half_rebuilt: member.is_half_rebuilt,

@@ -76,6 +76,7 @@ impl ClusterState {
         // A server may have moved to another host. Its guard registers again.
         self.members.values_mut().for_each(|member| member.guard = None);
         self.definition = new;
+        self.forget_removed_receivers();
         self.record_witnesses();
         self.version += 1;
         Ok(Reply::Version { version: self.version })
@@ -327,6 +328,7 @@ impl ClusterState {
                 member.trust_rows(|it| by.is_none() && it.ends_with_drain());
                 member.aside.take_if(|_| by.is_none());
                 (member.left_out, member.drain_ends_ms) = (by, None);
+                member.drain_reason.clear();
             }
             None => return refused(format!("server {server} is not defined")),
         }

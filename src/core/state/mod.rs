@@ -4,6 +4,7 @@
 //! answered with a [`Rejection`]. It touches no server, hook, clock or random number.
 
 mod access;
+mod alert;
 mod apply;
 mod attempt;
 mod by_hand;
@@ -113,6 +114,8 @@ impl GroupState {
     pub const FORMAT: u32 = 23;
     /// From this format on, each cluster has its own measure of the last-failover interval, and an archive of attempts.
     pub const OUTLASTS_QUIET: u32 = 23;
+    /// From this format on, the leader records its alerts, and a drain has a reason.
+    pub const ALERTS: u32 = 23;
     /// The oldest format in which the managers decide: that of release 0.2.3. In an older one the leader proposes only the upgrade.
     pub const SUPPORTED: u32 = 22;
 

@@ -553,6 +553,8 @@ fn told(command: &Command) -> String {
         | Command::PassPointOfNoReturn { .. }
         | Command::EnterRepoint { .. }
         | Command::LeaveOut { .. }
+        | Command::Drain { .. }
+        | Command::NoteAlert { .. }
         | Command::Abandon { .. }
         | Command::EndInterval { .. }
         | Command::AcceptIdentity { .. }

@@ -154,7 +154,7 @@ impl Setup {
     pub fn hooked(mut self, required: bool) -> Self {
         self.definition.hooks.push(HookDefinition {
             name: "script".into(),
-            on: HookEvent::ALL.to_vec(),
+            on: HookEvent::ALL.into_iter().filter(|it| *it != HookEvent::Alert).collect(),
             deadline_ms: HookDefinition::DEADLINE,
             required,
             mha: None,

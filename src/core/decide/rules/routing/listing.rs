@@ -85,6 +85,21 @@ pub fn for_repair(
     })
 }
 
+/// The order for an alert from a manager that has published nothing. Its token is lower than that of any write, so a
+/// receiver that has a listing keeps it.
+pub fn for_alert(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    destination: &Destination,
+) -> Option<PublishOrder> {
+    Some(PublishOrder {
+        cluster: cluster.definition.name.clone(),
+        destination: destination.clone(),
+        listing: listing(cluster, seen, true)?,
+        token: Token { epoch: crate::model::Epoch(0), term: Term(0), seq: 0 },
+    })
+}
+
 /// The readers are the healthy replicas, or the primary if there is none. While the primary is down or changing, no
 /// replica can receive. A running applier is then enough, so that reads stay on the replicas.
 pub(crate) fn listing(
