@@ -3,6 +3,7 @@
 //! microseconds (`_us`) or seconds (`_s`) unless they say otherwise.
 
 mod access;
+mod change;
 mod headline;
 pub(crate) mod job;
 mod proxy;
@@ -15,6 +16,7 @@ pub(crate) mod verify;
 mod witness;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
+pub use self::change::ChangeDocument;
 pub use self::proxy::ProxyDocument;
 pub use self::publisher::PublisherDocument;
 pub use self::report::{
@@ -417,6 +419,22 @@ pub struct ServerDocument {
     pub uuid: Option<String>,
     /// `@@version`.
     pub server_version: Option<String>,
+    /// The release in `@@version`, such as `8.0.36` or `10.11.6-MariaDB`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
+    /// Its zone; missing: it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Its `promotion`: `prefer`, `avoid` or `never`; missing: `allow`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub promotion: Option<conclave_core::model::PromotionRule>,
+    /// An operator's drain; missing: there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drain: Option<DrainDocument>,
+    /// The column TRANSACTIONS of `conclave status`. Replicas with the same transactions have the same text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<String>,
     /// Whether applications can write to the server.
     pub is_writable: Option<bool>,
     /// `@@read_only`.
@@ -461,6 +479,28 @@ pub struct ServerDocument {
     pub last_pass: Option<LastPassDocument>,
     /// Whether the server still receives from the primary, as the answering manager judges; missing: not judged.
     pub hearing: Option<String>,
+}
+
+/// An operator's drain of a server.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct DrainDocument {
+    /// The operator.
+    pub by: String,
+    /// The reason; empty: none was given.
+    pub reason: String,
+    /// The end of the drain, in milliseconds since 1970; missing: an operator ends it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_wall_ms: Option<u64>,
+}
+
+impl DrainDocument {
+    /// The words that follow "drained by".
+    pub fn words(&self) -> String {
+        let reason =
+            if self.reason.is_empty() { String::new() } else { format!(" ({})", self.reason) };
+        let end = self.ends_wall_ms.map(|it| format!(" until {}", crate::clock::utc(it)));
+        format!("{}{reason}{}", self.by, end.unwrap_or_default())
+    }
 }
 
 /// The errant transactions of a quarantined server.

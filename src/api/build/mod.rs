@@ -6,6 +6,7 @@ pub(crate) mod finding;
 mod group;
 mod harden;
 mod headline;
+pub(super) mod position;
 pub(super) mod protection;
 pub(super) mod proxy;
 mod publisher;

@@ -5,14 +5,15 @@ use std::{collections::BTreeSet, fmt::Display};
 use conclave_core::{
     decide::{ClusterView, View, rules::server::hold, view::FRESH},
     model::{
-        Applier, GtidSet, Hearing, Hold, Receiver, ReplicaFacts, ServerDefinition, ServerFacts,
-        ServerName,
+        Applier, GtidSet, Hearing, Hold, PromotionRule, Receiver, ReplicaFacts, ServerDefinition,
+        ServerFacts, ServerName,
     },
     state::{ClusterState, Standing},
 };
 
+use super::position;
 use crate::api::{
-    document::{HoldDocument, ServerDocument},
+    document::{DrainDocument, HoldDocument, ServerDocument},
     kind::{Role, SemiSync},
     sentence,
 };
@@ -101,6 +102,18 @@ impl<'a> Found<'a> {
                 .map(|facts| facts.uuid.clone())
                 .or_else(|| self.cluster.members.get(name)?.uuid.clone()),
             server_version: facts.map(|facts| facts.version.clone()),
+            release: facts.map(|facts| release(&facts.version)),
+            zone: self.cluster.definition.policy.layout.zones.get(name).cloned(),
+            promotion: Some(server.promotion).filter(|it| *it != PromotionRule::Allow),
+            drain: self.cluster.members.get(name).and_then(|it| {
+                let (reason, ends_wall_ms) = (it.drain_reason.clone(), it.drain_ends_ms);
+                Some(DrainDocument { by: sentence::actor(it.drained_by()?), reason, ends_wall_ms })
+            }),
+            position: match (errant.as_ref().filter(|it| !it.is_empty()), &missing) {
+                (Some(errant), _) => Some(format!("{} ERRANT", errant.counted())),
+                (None, Some(missing)) => Some(position::against_primary(missing)),
+                (None, None) => facts.map(|facts| self.position(facts)),
+            },
             is_writable: facts.map(ServerFacts::is_writable),
             read_only: facts.map(|facts| facts.read_only),
             super_read_only: facts.map(|facts| facts.super_read_only),
@@ -150,6 +163,24 @@ impl<'a> Found<'a> {
                     is_silent(&it.name)
                         || self.facts(&it.name).is_some_and(|it| !it.replica_is_running())
                 })
+    }
+
+    /// The position of the primary, or of a server whose primary does not answer.
+    fn position(&self, facts: &ServerFacts) -> String {
+        let members = &self.cluster.members;
+        let primary = self.cluster.primary();
+        let uuid = primary.and_then(|it| members.get(it)?.uuid.as_deref());
+        // The probe of a running primary may be older than those of its replicas.
+        let all = match primary.and_then(|it| self.facts(it)) {
+            Some(_) => GtidSet::empty(),
+            None => GtidSet::union_of(
+                members
+                    .iter()
+                    .filter(|(_, it)| !matches!(it.standing, Standing::Quarantined { .. }))
+                    .filter_map(|(name, _)| Some(self.facts(name)?.received())),
+            ),
+        };
+        position::among(&all, uuid.or(Some(&facts.uuid)), (&facts.received(), &facts.executed))
     }
 
     fn role(&self, name: &ServerName, facts: Option<&ServerFacts>) -> Role {
@@ -234,6 +265,12 @@ impl<'a> Found<'a> {
         let own = extra.of_origins(&[&primary.uuid]);
         (Some(primary.executed.minus(&facts.received())), Some(extra.minus(&own)))
     }
+}
+
+/// `@@version` without the suffixes of a build, which differ between hosts with the same release.
+fn release(version: &str) -> String {
+    let number = version.split(|it: char| !it.is_ascii_digit() && it != '.').next().unwrap_or("");
+    format!("{number}{}", if version.contains("MariaDB") { "-MariaDB" } else { "" })
 }
 
 fn semi_sync(facts: &ServerFacts) -> SemiSync {

@@ -1,12 +1,15 @@
 //! The servers of a cluster as a table, each replica below its source.
 
-use conclave_core::model::GtidSet;
+use std::collections::BTreeSet;
+
+use conclave_core::model::PromotionRule;
 
 use super::{
     extra::verdict,
     layout::{Paint, columns, cut, wrap},
 };
 use crate::api::{
+    build::position::first_part,
     document::{ClusterDocument, ServerDocument},
     kind::{Reason, Role, SemiSync},
 };
@@ -14,7 +17,7 @@ use crate::api::{
 const HEAD: [&str; 8] =
     ["SERVER", "ROLE", "STATE", "LAG", "SEMI-SYNC", "ADDRESS", "RACK", "TRANSACTIONS"];
 
-/// A longer rack name is cut.
+/// A longer name of a rack or a zone is cut.
 const RACK_WIDTH: usize = 24;
 
 /// A longer state is cut.
@@ -25,6 +28,7 @@ pub(super) fn tree(cluster: &ClusterDocument, paint: Paint) -> String {
     let servers = &cluster.servers;
     let mut rows = vec![HEAD.map(str::to_owned).to_vec()];
     rows.extend(servers.iter().enumerate().map(|(at, server)| row(&branch(servers, at), server)));
+    add_columns(servers, &mut rows);
     let mut lines = columns(2, &rows).into_iter();
     let mut out = paint.faint(&lines.next().unwrap_or_default()) + "\n";
     for (line, server) in lines.zip(servers) {
@@ -52,6 +56,8 @@ fn details(cluster: &ClusterDocument, server: &ServerDocument) -> Vec<String> {
     if short_state(server) != server.state && !is_told(reason) {
         out.push(server.state.clone());
     }
+    let drain = server.drain.iter().filter(|it| !it.reason.is_empty());
+    out.extend(drain.map(|it| format!("drained by {}", it.words())));
     let errant = server.errant.as_ref().filter(|it| it.count > 0 && !is_told(Reason::Errant));
     out.extend(errant.map(|errant| format!("errant transactions: {}", errant.set)));
     out.extend(verdict(server.extra.as_ref()));
@@ -96,60 +102,30 @@ fn row(branch: &str, server: &ServerDocument) -> Vec<String> {
         acks,
         server.address.clone(),
         cut(&server.rack, RACK_WIDTH),
-        gtids(server),
+        position(server),
     ]
 }
 
-fn gtids(server: &ServerDocument) -> String {
-    let errant = server.errant.as_ref().filter(|errant| errant.count > 0);
-    match (&server.missing, errant) {
-        (_, Some(errant)) => format!("{} ERRANT", errant.counted()),
-        (Some(missing), None) if missing.count == 0 => "all received".into(),
-        (Some(missing), None) => format!("{} not received", missing.counted()),
-        (None, None) => match &server.executed_short {
-            Some(_) if place(server).is_some() => place(server).unwrap_or_default(),
-            Some(executed) => first_part(&own_part_first(executed, server)),
-            None => String::new(),
-        },
-    }
+/// A leader of an earlier version sends no position.
+fn position(server: &ServerDocument) -> String {
+    let older = || server.executed_short.as_deref().map(first_part);
+    server.position.clone().or_else(older).unwrap_or_default()
 }
 
-/// Where a server without GTIDs stands in its own log, or else in those of others.
-fn place(server: &ServerDocument) -> Option<String> {
-    let executed: GtidSet = server.executed.as_ref()?.parse().ok()?;
-    match executed.place_in(server.uuid.as_ref()?) {
-        Some(place) => Some(format!("at {}:{}", place.file, place.position)),
-        None => server
-            .executed_short
-            .as_deref()
-            .filter(|_| executed.is_of_places())
-            .map(|it| format!("has {}", first_part(it))),
-    }
-}
-
-/// The first of a set's parts, whole, and how many more there are: half a part misleads.
-fn first_part(set: &str) -> String {
-    let mut parts = set.split(' ');
-    let first = parts.next().unwrap_or_default();
-    // "no transaction" is no list of parts.
-    match parts.filter(|part| part.contains([':', '-'])).count() {
-        0 => set.to_owned(),
-        more => format!("{first} +{more} more source(s)"),
-    }
-}
-
-/// The part that grows with the server's writes comes first: its own UUID, or the highest number on MariaDB.
-fn own_part_first(set: &str, server: &ServerDocument) -> String {
-    let own = server.uuid.as_deref().and_then(|it| it.get(..8));
-    let number = |part: &str| {
-        part.rsplit('-')
-            .next()
-            .filter(|_| !part.contains(':'))
-            .and_then(|it| it.parse::<u64>().ok())
+/// Adds the columns that only some clusters need, in front of the address.
+fn add_columns(servers: &[ServerDocument], rows: &mut [Vec<String>]) {
+    let releases: BTreeSet<_> = servers.iter().filter_map(|it| it.release.as_ref()).collect();
+    let mut add = |head: &str, cells: Vec<Option<&str>>| {
+        if cells.iter().any(Option::is_some) {
+            for (row, cell) in rows.iter_mut().zip([Some(head)].into_iter().chain(cells)) {
+                row.insert(row.len() - 3, cut(cell.unwrap_or_default(), RACK_WIDTH));
+            }
+        }
     };
-    let mut parts: Vec<&str> = set.split(' ').collect();
-    parts.sort_by_key(|it| {
-        std::cmp::Reverse((own.is_some_and(|own| it.starts_with(own)), number(it)))
-    });
-    parts.join(" ")
+    let is_mixed = releases.len() > 1;
+    let never =
+        |it: &ServerDocument| (it.promotion == Some(PromotionRule::Never)).then_some("never");
+    add("VERSION", servers.iter().map(|it| it.release.as_deref().filter(|_| is_mixed)).collect());
+    add("PROMOTION", servers.iter().map(never).collect());
+    add("ZONE", servers.iter().map(|it| it.zone.as_deref()).collect());
 }
