@@ -8,8 +8,10 @@
 
 pub mod admission;
 pub mod advice;
+pub(crate) mod alert;
 pub mod build;
 pub mod catalogue;
+pub mod changes;
 pub mod check;
 pub mod client;
 pub mod document;

@@ -7,9 +7,10 @@ use super::{Done, Failure, job::Job, reach::Reach, stored};
 use crate::api::pb::JobKind;
 
 /// The commands that only read or print, and the daemons. Every other command counts as changing.
-const UNCHANGING: [&str; 23] = [
+const UNCHANGING: [&str; 24] = [
     "status",
     "history",
+    "events",
     "explain",
     "report",
     "check ssh",

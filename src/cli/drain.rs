@@ -12,7 +12,7 @@ use super::{
     stored,
 };
 use crate::api::{
-    pb::{DrainRequest, JobKind, admin_client::AdminClient},
+    pb::{self, DrainRequest, JobKind, admin_client::AdminClient},
     text::safe,
 };
 
@@ -29,14 +29,17 @@ use crate::api::{
     verbatim_doc_comment,
     after_help = "\
 Example:
-  conclave drain app1 db3        wait until conclave status app1 shows db3 as drained
-  conclave undrain app1 db3      after the maintenance, when mysqld is running"
+  conclave drain app1 db3 --reason 'new disk'    wait until status shows db3 as drained
+  conclave undrain app1 db3                      after the maintenance, when mysqld is running"
 )]
 pub struct DrainArgs {
     /// Cluster name
     cluster: String,
     /// Server name
     server: String,
+    /// Why; shown in status and in the audit log
+    #[arg(long, default_value = "", hide_default_value = true)]
+    reason: String,
     /// End the drain after this time, such as 30m or 2h
     #[arg(long = "for", value_name = "TIME")]
     expiry: Option<Expiry>,
@@ -74,7 +77,7 @@ pub(super) async fn drain(reach: &Reach, args: DrainArgs) -> Done {
     if !warnings.is_empty() {
         job::confirm(args.yes || !stdin().is_terminal(), &args.server, "drain")?;
     }
-    ask(reach, &args.cluster, &args.server, false).await?;
+    ask(reach, &args.cluster, &args.server, Some(args.reason)).await?;
     println!(
         "draining {0}: reader VIPs and semi-sync move to other replicas; wait until `conclave \
          status {1}` shows {0} as drained",
@@ -109,7 +112,10 @@ pub(super) async fn undrain(reach: &Reach, args: UndrainArgs) -> Done {
         .filter(|it| it.name == args.server)
         .flat_map(|it| it.missing_rows)
         .collect::<Vec<_>>();
-    ask(reach, &args.cluster, &args.server, true).await?;
+    if ask(reach, &args.cluster, &args.server, None).await?.is_unchanged {
+        println!("{} is not drained", args.server);
+        return Ok(0);
+    }
     for reason in MissingRows::ALL
         .into_iter()
         .filter(|it| it.ends_with_drain() && marks.iter().any(|code| code == it.code()))
@@ -128,10 +134,15 @@ pub(super) async fn undrain(reach: &Reach, args: UndrainArgs) -> Done {
     Ok(0)
 }
 
-/// Says so to the leader.
-pub(super) async fn ask(reach: &Reach, cluster: &str, server: &str, is_over: bool) -> Done {
+/// Drains the server with this reason. `None` ends its drain.
+async fn ask(
+    reach: &Reach,
+    cluster: &str,
+    server: &str,
+    reason: Option<String>,
+) -> Result<pb::Done, Failure> {
     let (cluster, server) = (cluster.to_owned(), server.to_owned());
-    let ask = DrainRequest { caller: caller(), cluster, server, is_over };
-    ensure(&reach.managers()?, ask, AdminClient::drain).await?;
-    Ok(0)
+    let (is_over, reason) = (reason.is_none(), reason.unwrap_or_default());
+    let ask = DrainRequest { caller: caller(), cluster, server, is_over, reason };
+    ensure(&reach.managers()?, ask, AdminClient::drain).await
 }

@@ -4,7 +4,11 @@ use clap::Command;
 
 /// Each group has a title, its daily commands, and its other commands.
 const GROUPS: [(&str, &[&str], &[&str]); 6] = [
-    ("Look", &["status", "history", "report", "verify"], &["explain", "check", "errant", "audit"]),
+    (
+        "Look",
+        &["status", "history", "report", "verify"],
+        &["events", "explain", "check", "errant", "audit"],
+    ),
     ("Change the primary", &["switchover", "failover", "drill"], &["abandon"]),
     ("Maintain", &["drain", "undrain", "pause", "resume", "rejoin", "set"], &["server", "routine"]),
     ("Set up", &["init", "join"], &["cluster", "group", "grants", "tls", "token", "uninstall"]),

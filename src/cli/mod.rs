@@ -12,6 +12,7 @@ mod compat;
 mod convention;
 mod drain;
 mod errant;
+mod events;
 mod expiry;
 mod explain;
 mod failover;
@@ -102,6 +103,7 @@ enum Command {
     Abandon(intervene::AbandonArgs),
     Report(report::Args),
     History(history::Args),
+    Events(events::Args),
     Set(set::Args),
     Drill(routine::DrillArgs),
     /// Show or cancel the running routine, such as a rolling restart
@@ -261,6 +263,7 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Routine(command) => routine::run(&reach, command).await,
             Command::Report(args) => report::run(&reach, args).await,
             Command::History(args) => history::run(&reach, args).await,
+            Command::Events(args) => events::run(&reach, args).await,
             Command::Set(args) => set::run(&reach, args).await,
             Command::Check(command) => check::run(&reach, command).await,
             Command::Verify(args) => verify::run(&reach, args).await,

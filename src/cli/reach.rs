@@ -149,6 +149,12 @@ impl Managers {
         (self.addresses, self.tls)
     }
 
+    /// Asks the leader first from now on, if it is one of them. A lost manager then delays no further question.
+    pub(super) fn prefer_leader(&mut self, group: &crate::api::document::GroupDocument) {
+        let leader = group.managers.iter().find(|it| Some(it.id) == group.leader);
+        self.addresses.sort_by_key(|address| leader.is_none_or(|it| it.address != *address));
+    }
+
     /// One of them, or another of their group.
     pub(super) fn only(&self, address: &str) -> Self {
         Self { addresses: vec![address.to_owned()], tls: self.tls.clone(), ca: self.ca.clone() }

@@ -53,12 +53,12 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let unknown = |failure| Failure { exit_code: Health::Unknown.exit_code(), ..failure };
     let managers = reach.managers().map_err(unknown)?;
     let Some(seconds) = args.watch else {
-        let document = look(&managers, &args).await.map_err(unknown)?;
+        let document = look(&managers, args.cluster.as_deref()).await.map_err(unknown)?;
         return show(&document, &args).map_err(unknown);
     };
     let pause = std::time::Duration::from_secs(seconds.into());
     loop {
-        let seen = look(&managers, &args).await;
+        let seen = look(&managers, args.cluster.as_deref()).await;
         if stdout().is_terminal() && args.output == Output::Table {
             print!("\x1b[H\x1b[2J");
         }
@@ -75,8 +75,8 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     }
 }
 
-async fn look(managers: &Managers, args: &Args) -> Result<Document, Failure> {
-    let cluster = args.cluster.clone().unwrap_or_default();
+pub(super) async fn look(managers: &Managers, cluster: Option<&str>) -> Result<Document, Failure> {
+    let cluster = cluster.unwrap_or_default().to_owned();
     let ask = StatusRequest { caller: caller(), cluster };
     let question = |mut there: AdminClient<Channel>| {
         let ask = ask.clone();

@@ -50,4 +50,4 @@ ask cluster apply app1.toml
 token=$(ask token create schemathesis --role operator)
 # The stream of events has no end.
 NO_PROXY='*' "$schemathesis" run http://127.0.0.1:7380/v1/openapi.json --header "Authorization: Bearer $token" \
-    --exclude-path /v1/events --checks all --max-examples 30 --seed 1
+    --exclude-path-regex '^/v1/(events|changes)$' --checks all --max-examples 30 --seed 1

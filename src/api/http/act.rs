@@ -28,7 +28,7 @@ use crate::api::{
     service::{Answer, ApiError, Call},
 };
 
-/// The most characters in the reason for a pause.
+/// The most characters in the reason for a pause or a drain.
 const REASON: usize = 300;
 
 /// A JSON object as a request's body. A form on another site cannot send this content type.
@@ -137,7 +137,7 @@ pub(super) struct Failover {
     accept_loss: bool,
 }
 
-/// The arguments of `conclave pause`.
+/// The arguments of `conclave pause` and `conclave drain`.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Pause {
@@ -146,6 +146,17 @@ pub(super) struct Pause {
     /// Shown in the status.
     #[schemars(length(max = REASON))]
     reason: String,
+}
+
+impl Pause {
+    fn reason(self) -> Result<String, HttpError> {
+        match self.reason.chars().count() <= REASON {
+            true => Ok(self.reason),
+            false => {
+                Err(HttpError::invalid(format!("the reason may have at most {REASON} characters")))
+            }
+        }
+    }
 }
 
 /// A request without further arguments.
@@ -173,7 +184,7 @@ pub(super) struct Rejoin {
 /// The answer to a request that changes the replicated state at once.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Changed {
-    /// False after a dry run.
+    /// False after a dry run, and if everything already was as requested.
     changed: bool,
     /// The consequences that a dry run has found, such as the end of automatic failover.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -245,12 +256,9 @@ pub(super) async fn pause<D: ManagerHandle>(
     names: Names,
     Body(body): Body<Pause>,
 ) -> Result<Json<Changed>, HttpError> {
-    if body.reason.chars().count() > REASON {
-        return Err(HttpError::invalid(format!("the reason may have at most {REASON} characters")));
-    }
-    let call =
-        Call::Pause(PauseRequest { caller: None, cluster: names.cluster, reason: body.reason });
-    change(&site, &caller, call, body.dry_run).await
+    let (dry_run, reason) = (body.dry_run, body.reason()?);
+    let call = Call::Pause(PauseRequest { caller: None, cluster: names.cluster, reason });
+    change(&site, &caller, call, dry_run).await
 }
 
 pub(super) async fn resume<D: ManagerHandle>(
@@ -268,7 +276,18 @@ pub(super) async fn resume<D: ManagerHandle>(
     .await
 }
 
-pub(super) async fn drain<D: ManagerHandle, const IS_OVER: bool>(
+pub(super) async fn drain<D: ManagerHandle>(
+    site: Shared<D>,
+    caller: Caller,
+    Names { cluster, server, .. }: Names,
+    Body(body): Body<Pause>,
+) -> Result<Json<Changed>, HttpError> {
+    let (dry_run, reason) = (body.dry_run, body.reason()?);
+    let ask = DrainRequest { cluster, server, reason, ..Default::default() };
+    change(&site, &caller, Call::Drain(ask), dry_run).await
+}
+
+pub(super) async fn undrain<D: ManagerHandle>(
     site: Shared<D>,
     caller: Caller,
     Names { cluster, server, .. }: Names,
@@ -277,7 +296,7 @@ pub(super) async fn drain<D: ManagerHandle, const IS_OVER: bool>(
     change(
         &site,
         &caller,
-        Call::Drain(DrainRequest { caller: None, cluster, server, is_over: IS_OVER }),
+        Call::Drain(DrainRequest { cluster, server, is_over: true, ..Default::default() }),
         body.dry_run,
     )
     .await
@@ -327,7 +346,7 @@ async fn change<D: ManagerHandle>(
     call: Call,
     dry_run: bool,
 ) -> Result<Json<Changed>, HttpError> {
-    let mut warnings = Vec::new();
+    let (mut changed, mut warnings) = (false, Vec::new());
     if dry_run {
         site.service.catch_up().await?;
         site.service.dry_run(&caller.asker, &call)?;
@@ -348,10 +367,11 @@ async fn change<D: ManagerHandle>(
                 .notes;
         }
     } else {
-        site.service.call(&caller.asker, call).await?;
+        let answer = site.service.call(&caller.asker, call).await?;
+        changed = !matches!(answer, Answer::Done(done) if done.is_unchanged);
         site.forget_status().await;
     }
-    Ok(Json(Changed { changed: !dry_run, warnings }))
+    Ok(Json(Changed { changed, warnings }))
 }
 
 /// Answers when the attempt has ended.

@@ -8,6 +8,7 @@
 mod act;
 mod auth;
 mod basis;
+mod changes;
 mod checks;
 mod error;
 mod events;

@@ -55,6 +55,8 @@ impl Spec {
         let mut parameters: Vec<Value> = names.map(|name| json!({"name": name, "in": "path", "required": true, "schema": {"type": "string", "minLength": 1}})).collect();
         if answer.get("text/event-stream").is_some() {
             parameters.push(json!({"name": "cluster", "in": "query", "description": "Only this cluster.", "schema": {"type": "string"}}));
+        }
+        if path == "/v1/events" {
             parameters.push(json!({"name": "summary", "in": "query", "description": "A few fields of each cluster.", "schema": {"type": "boolean"}}));
         }
         if path == checks::REPLICA {

@@ -13,7 +13,7 @@ use schemars::JsonSchema;
 use serde_json::{Value, json};
 
 use super::{
-    Site, act, basis, checks,
+    Site, act, basis, changes, checks,
     error::HttpError,
     events, metrics,
     openapi::{Operation, Spec},
@@ -98,6 +98,12 @@ pub(super) fn router<D: ManagerHandle>(site: Arc<Site<D>>) -> Router {
         "The status, every second, as server-sent events",
         json!({"text/event-stream": {}}),
         events::events,
+    );
+    api.get(
+        changes::PATH,
+        "conclave events, as server-sent events",
+        json!({"text/event-stream": {}}),
+        changes::changes,
     );
     api.get(
         "/v1/identity",
@@ -193,14 +199,14 @@ pub(super) fn router<D: ManagerHandle>(site: Arc<Site<D>>) -> Router {
     api.post(
         "/v1/clusters/{cluster}/servers/{server}/drain",
         "conclave drain",
-        plain.clone(),
-        act::drain::<D, false>,
+        (api.json::<act::Pause>(), api.json::<act::Changed>()),
+        act::drain,
     );
     api.post(
         "/v1/clusters/{cluster}/servers/{server}/undrain",
         "conclave undrain",
         plain,
-        act::drain::<D, true>,
+        act::undrain,
     );
     api.post(
         "/v1/clusters/{cluster}/servers/{server}/rejoin",

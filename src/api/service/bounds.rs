@@ -9,7 +9,7 @@ const NAME: usize = 300;
 /// The longest list of accounts, and the longest description of a guard, in bytes.
 const LIST: usize = 4096;
 
-/// The longest reason for a pause, and the longest text in a line of the audit log, in bytes.
+/// The longest reason for a pause or a drain, and the longest text in a line of the audit log, in bytes.
 pub(super) const NOTE: usize = 2000;
 
 /// The text, or its beginning and its end in about `most` bytes. The end of an error holds the remedy.
@@ -65,7 +65,9 @@ impl Call {
             }
             Self::FailoverPlan(ask) | Self::Failover(ask) => server(&ask.cluster, &ask.to),
             Self::SwitchoverPlan(ask) | Self::Switchover(ask) => server(&ask.cluster, &ask.to),
-            Self::Drain(ask) => server(&ask.cluster, &ask.server),
+            Self::Drain(ask) => {
+                server(&ask.cluster, &ask.server).and(check("reason", &ask.reason, NOTE))
+            }
             Self::Intervene(ask) => server(&ask.cluster, &ask.server),
             Self::Rejoin(ask) => server(&ask.cluster, &ask.server),
             Self::Errant(ask) => server(&ask.cluster, &ask.server),

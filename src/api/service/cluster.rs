@@ -6,7 +6,7 @@ use conclave_core::{
         ClusterDefinition, ClusterName, Discard, Epoch, GtidSet, Rejoin, ServerName,
         gtid::ParseError,
     },
-    state::{Amendment, Command, GroupState, Reply, Standing},
+    state::{Amendment, ClusterState, Command, GroupState, Reply, Standing},
 };
 
 use super::{
@@ -24,8 +24,19 @@ use crate::api::{
     },
 };
 
+/// A dropped repair task is no change, because the leader plans it again.
+fn changes_nothing(group: &GroupState, command: &Command) -> bool {
+    let mut after = group.clone();
+    let is_taken = after.apply(0, 0, command.clone()) == Reply::Ok;
+    let [before, after] = [group, &after].map(|it| {
+        let cluster = it.get(command.cluster()?)?.clone();
+        Some(ClusterState { repairs: Default::default(), ..cluster })
+    });
+    is_taken && before == after
+}
+
 /// The newest version of the configuration that the request's author has seen.
-fn known_version(ask: &ClusterApplyRequest) -> u64 {
+pub(super) fn known_version(ask: &ClusterApplyRequest) -> u64 {
     if ask.overwrite { u64::MAX } else { ask.replaces.max(ask.based_on).unwrap_or(0) }
 }
 
@@ -160,28 +171,37 @@ impl<D: ManagerHandle> Service<D> {
     pub(super) async fn cluster_remove(&self, ask: ClusterRequest) -> Result<Done, ApiError> {
         let cluster = ClusterName::from(ask.cluster.as_str());
         self.known(&cluster)?;
-        self.propose(Command::RemoveCluster { cluster }).await?;
-        Ok(Done {})
+        self.change(Command::RemoveCluster { cluster }).await
+    }
+
+    /// Commits a command about one cluster, and tells whether it had anything to change.
+    pub(super) async fn change(&self, command: Command) -> Result<Done, ApiError> {
+        let is_unchanged = changes_nothing(&self.handle.group(), &command);
+        self.propose(command).await?;
+        Ok(Done { is_unchanged })
     }
 
     pub(super) async fn pause(&self, asker: &Asker, ask: PauseRequest) -> Result<Done, ApiError> {
         let cluster = ClusterName::from(ask.cluster.as_str());
         self.known(&cluster)?;
         let command = Command::Pause { cluster, actor: asker.actor(), reason: ask.reason };
-        self.propose(command).await?;
-        Ok(Done {})
+        self.change(command).await
     }
 
     pub(super) async fn resume(&self, ask: ClusterRequest) -> Result<Done, ApiError> {
         let cluster = ClusterName::from(ask.cluster.as_str());
         self.known(&cluster)?;
-        self.propose(Command::Resume { cluster }).await?;
-        Ok(Done {})
+        self.change(Command::Resume { cluster }).await
     }
 
     pub(super) async fn drain(&self, asker: &Asker, ask: DrainRequest) -> Result<Done, ApiError> {
-        self.propose(self.drain_command(asker, &ask)?).await?;
-        Ok(Done {})
+        let command = self.drain_command(asker, &ask)?;
+        if matches!(command, Command::Drain { .. }) && !self.has_format(GroupState::ALERTS).await {
+            return Err(ApiError::failed_precondition(
+                "nothing was done: an older manager is in the group, so a drain can have no reason yet; leave the reason out",
+            ));
+        }
+        self.change(command).await
     }
 
     pub(super) fn drain_command(
@@ -193,8 +213,12 @@ impl<D: ManagerHandle> Service<D> {
         let Some(server) = server else {
             return Err(ApiError::invalid_argument("the request names no server"));
         };
-        let by = (!ask.is_over).then(|| asker.actor());
-        Ok(Command::LeaveOut { cluster, server, by })
+        Ok(match (!ask.is_over).then(|| asker.actor()) {
+            Some(by) if !ask.reason.is_empty() => {
+                Command::Drain { cluster, server, by, reason: ask.reason.clone() }
+            }
+            by => Command::LeaveOut { cluster, server, by },
+        })
     }
 
     pub(super) async fn rejoin(

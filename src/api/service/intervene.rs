@@ -25,11 +25,12 @@ impl<D: ManagerHandle> Service<D> {
         ask: InterveneRequest,
     ) -> Result<Done, ApiError> {
         let command = self.intervention(asker, &ask)?;
-        self.propose(command).await?;
+        let done = self.change(command).await?;
         if ask.what() == Intervention::Abandon {
             self.abandon(asker, &ask.cluster.as_str().into()).await?;
+            return Ok(Done::default());
         }
-        Ok(Done {})
+        Ok(done)
     }
 
     /// The first command of an intervention. An abandoned attempt must not start again, so that command is a pause.

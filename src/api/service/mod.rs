@@ -2,6 +2,7 @@
 //! where that is needed, once, in the name of the operator.
 
 mod access;
+mod alerts;
 mod audit;
 mod bounds;
 mod call;
@@ -201,7 +202,7 @@ impl<D: ManagerHandle> Service<D> {
         }
     }
 
-    pub(super) fn known(&self, name: &ClusterName) -> Result<(), ApiError> {
+    pub(in crate::api) fn known(&self, name: &ClusterName) -> Result<(), ApiError> {
         let group = self.handle.group();
         if group.clusters.contains_key(name) {
             return Ok(());

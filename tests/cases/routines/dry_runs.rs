@@ -4,7 +4,7 @@ use conclave_lab::{Group, Lab};
 
 use super::{say, stand};
 
-const UNCHANGING: &str = "status explain report check list show audit grants manager guard proxy beacon witness filter-mysqlbinlog completions version help";
+const UNCHANGING: &str = "status events explain report check list show audit grants manager guard proxy beacon witness filter-mysqlbinlog completions version help";
 
 /// A call of each changing command. `@` is a folder that must stay as it is.
 const CALLS: &str = "switchover app1; switchover app1 --rolling; failover app1; abandon app1; drill app1; drill app1 --crash;

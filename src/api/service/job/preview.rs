@@ -63,7 +63,9 @@ impl<D: ManagerHandle> Service<D> {
             "cluster adopt" => intervention(Intervention::AdoptPrimary),
             "cluster end-interval" => intervention(Intervention::EndInterval),
             "server accept" => intervention(Intervention::AcceptIdentity),
-            "undrain" => Call::Drain(DrainRequest { caller: None, cluster, server, is_over: true }),
+            "undrain" => {
+                Call::Drain(DrainRequest { cluster, server, is_over: true, ..Default::default() })
+            }
             _ => return Err(format!("this manager's version cannot try {words}")),
         };
         self.dry_run(asker, &call).map(|()| JobDocument::default()).map_err(|it| it.message)
@@ -75,12 +77,8 @@ impl<D: ManagerHandle> Service<D> {
         name: &ClusterName,
         server: &str,
     ) -> Result<JobDocument, String> {
-        let ask = DrainRequest {
-            caller: None,
-            cluster: name.to_string(),
-            server: server.into(),
-            is_over: false,
-        };
+        let ask =
+            DrainRequest { cluster: name.to_string(), server: server.into(), ..Default::default() };
         self.dry_run(asker, &Call::Drain(ask)).map_err(|it| it.message)?;
         let view = self.handle.snapshot_of(name).view;
         let why = routine::drain_ends_protection(&view, name, &server.into());
