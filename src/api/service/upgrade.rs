@@ -39,7 +39,7 @@ impl<D: ManagerHandle> Service<D> {
             Call::Explain(_) | Call::FailoverPlan(_) | Call::SwitchoverPlan(_) => {
                 !self.handle.group().clusters.is_empty()
             }
-            other => other.change().is_some(),
+            other => other.change(&self.handle.group()).is_some(),
         };
         if !needs_rules || self.has_format(GroupState::SUPPORTED).await {
             return Ok(());
