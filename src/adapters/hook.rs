@@ -10,6 +10,7 @@
 //! leader may be calling it by now.
 
 mod agent_tool;
+mod alert;
 mod fence_agent;
 mod loader;
 mod mask;

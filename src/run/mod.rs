@@ -11,6 +11,7 @@
 #![allow(clippy::disallowed_methods)]
 
 mod agenda;
+mod alerts;
 mod apart;
 mod audit;
 pub mod ballot;
@@ -195,6 +196,11 @@ pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
     background.spawn(certificates.clone().collect(node.clone(), booths.clone()));
     background.spawn(pages.collect(node.clone(), booths.clone()));
     background.spawn(certificates::log_expiry(keyring.clone()));
+    // MHA's manager reports only its one failover.
+    if !is_part {
+        let (service, hooks, port) = (service.clone(), hooks.clone(), port.clone());
+        background.spawn(alerts::Alerts { service, hooks, port }.run());
+    }
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
     background.spawn(logins.run());
     background.spawn(server_keys::run(node.clone(), live.clone(), mysql.clone()));

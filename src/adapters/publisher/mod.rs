@@ -29,7 +29,7 @@ use std::{
 use conclave_core::{
     model::{
         ClusterName, Micros, Mono, PublishError, PublishOrder, PublisherDefinition, PublisherFault,
-        PublisherKind, Reading, Stamp, publisher::host_and_port,
+        PublisherKind, Reading, Stamp, alert::Alert, publisher::host_and_port,
     },
     ports::{Clock, Destinations},
 };
@@ -84,6 +84,16 @@ impl PublisherPort {
     /// Closes the connections to a destination that this manager no longer writes.
     pub fn forget(&self, cluster: &ClusterName, destination: &str) {
         lock(&self.links).remove(&(cluster.clone(), destination.to_owned()));
+    }
+
+    /// Sends an alert to a webhook.
+    ///
+    /// # Errors
+    /// The receiver has not taken it.
+    pub async fn alert(&self, order: &PublishOrder, alert: &Alert) -> Result<()> {
+        let call =
+            &self.call(order, SystemClock.now().plus(order.destination.publisher.deadline_ms));
+        call.perform(Box::pin(webhook::alert(call, alert))).await
     }
 
     /// Whether the destination refuses this manager's secret. It changes nothing.

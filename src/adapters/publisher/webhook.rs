@@ -17,7 +17,7 @@ use base64::{
     engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig},
 };
 use conclave_core::{
-    model::{Epoch, Listing, Millis, Mono, PublisherFault, Reading, Stamp, Term},
+    model::{Epoch, Listing, Millis, Mono, PublisherFault, Reading, Stamp, Term, alert::Alert},
     ports::Clock,
 };
 use hmac::{Hmac, KeyInit, Mac};
@@ -81,16 +81,8 @@ pub(super) fn read(call: &Call<'_>, repeat: Millis) -> Reading {
 pub(super) async fn write(call: &Call<'_>, stamp: &Stamp) -> Result<()> {
     let keys = keys(call.secret()?.expose_secret())?;
     let sequence = begin_delivery(call);
-    let (cluster, (epoch, term, listing)) = (&call.order.cluster, content(call));
-    let body = json!({
-        "cluster": cluster,
-        "epoch": epoch,
-        "term": term,
-        "sequence": sequence,
-        "primary": listing.primary,
-        "readers": listing.readers,
-    })
-    .to_string();
+    let (cluster, (epoch, term, _)) = (&call.order.cluster, content(call));
+    let body = body(call, content(call), sequence).to_string();
     let answer =
         deliver(call, &keys, &format!("{cluster}-{epoch}-{term}-{sequence}"), &body).await?;
     if answer.status == StatusCode::CONFLICT {
@@ -105,6 +97,33 @@ pub(super) async fn write(call: &Call<'_>, stamp: &Stamp) -> Result<()> {
         message.accepted = Some((SystemClock.now(), stamp.clone()));
     }
     Ok(())
+}
+
+/// Repeats this manager's newest message, with the alert as a further field. A receiver that ignores the field thus learns
+/// nothing new. One that refuses the listing as stale has got the alert all the same.
+pub(super) async fn alert(call: &Call<'_>, alert: &Alert) -> Result<()> {
+    let keys = keys(call.secret()?.expose_secret())?;
+    let newest =
+        lock(&call.link.webhook.newest).as_ref().map(|it| (it.content.clone(), it.sequence));
+    let (content, sequence) = newest.unwrap_or_else(|| (content(call), 0));
+    let mut body = body(call, content, sequence);
+    body["alert"] = json!(alert);
+    let answer = deliver(call, &keys, &alert.id, &body.to_string()).await?;
+    match answer.status.is_success() || answer.status == StatusCode::CONFLICT {
+        true => Ok(()),
+        false => Err(answer.refusal(call)),
+    }
+}
+
+fn body(call: &Call<'_>, (epoch, term, listing): Content, sequence: u64) -> serde_json::Value {
+    json!({
+        "cluster": call.order.cluster,
+        "epoch": epoch,
+        "term": term,
+        "sequence": sequence,
+        "primary": listing.primary,
+        "readers": listing.readers,
+    })
 }
 
 /// Sends the message with the signatures that the receiver last accepted, and after a refusal with the other choice.
