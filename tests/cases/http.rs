@@ -277,6 +277,30 @@ fn each_role_can_do_its_own_calls_on_every_manager_and_each_change_is_audited() 
 }
 
 #[test]
+fn request_with_the_tag_of_an_outdated_dry_run_is_refused_and_status_names_each_page() {
+    let group = Secured::start("anonymous = \"operator\"\n");
+    let dry_run = || {
+        let args = ["-i", "-H", "Content-Type: application/json", "-d", r#"{"dry_run":true}"#];
+        let (_, answer) = group.curl(1, "/v1/clusters/app1/pause", &args);
+        format!("If-Match: {}", answer.lines().find_map(|it| it.strip_prefix("etag: ")).unwrap())
+    };
+    let pause = |tag: &str| group.post(2, "app1/pause", r#"{"reason":"mine"}"#, &["-H", tag]);
+    let outdated = dry_run();
+    group.done("otto", "pause app1 --reason backup");
+    assert_eq!(pause(&outdated), (412, json!("cluster_changed")));
+    assert_eq!(group.pause_reason(), "backup");
+    wait("the tag of the new pause", || dry_run() != outdated);
+    assert_eq!(pause(&dry_run()).0, 200);
+    assert_eq!(group.pause_reason(), "mine");
+
+    wait("the address of each page", || {
+        let managers = &group.json("status")["group"]["managers"];
+        (0..3)
+            .all(|at| managers[at]["page_url"] == format!("https://127.0.0.1:{}/", group.http[at]))
+    });
+}
+
+#[test]
 fn certificates_are_renewed_and_revoked_without_a_restart_and_status_warns_of_an_expiry() {
     let mut group = Secured::start("");
     let extensions = group.local.file(

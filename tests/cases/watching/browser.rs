@@ -18,6 +18,11 @@ fn wait(what: &str, is_so: impl FnMut() -> bool) {
 
 impl Drop for Browser<'_> {
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            let script = json!({"script": "return document.body.innerText", "args": []});
+            let page = curl(self.run, &format!("{}/execute/sync", self.session), Some(&script));
+            eprintln!("the page shows:\n{}", page["value"].as_str().unwrap_or_default());
+        }
         (self.run)("curl", &["-s", "--noproxy", "*", "-X", "DELETE", &self.session], &[]);
     }
 }
@@ -63,10 +68,42 @@ impl<'a> Browser<'a> {
         self.send("execute/sync", json!({"script": format!("return {expression}"), "args": []}))
     }
 
+    /// The visible text of the first element that matches; empty if there is none.
+    pub fn text_of(&self, selector: &str) -> String {
+        let text = self.evaluate(&format!("document.querySelector({selector:?})?.innerText"));
+        text.as_str().unwrap_or_default().to_owned()
+    }
+
+    pub fn text(&self) -> String {
+        self.text_of("body")
+    }
+
     pub fn wait_text(&self, wanted: &str) {
-        let is_shown =
-            || self.evaluate("document.body.innerText").as_str().unwrap().contains(wanted);
-        wait(&format!("the page to show {wanted:?}"), is_shown);
+        wait(&format!("the page to show {wanted:?}"), || self.text().contains(wanted));
+    }
+
+    /// Clicks with the mouse, and holds its button down for `hold_ms`.
+    pub fn click(&self, selector: &str, hold_ms: u64) {
+        let element = self.send("element", json!({"using": "css selector", "value": selector}));
+        let actions = json!([
+            {"type": "pointerMove", "origin": element, "x": 0, "y": 0},
+            {"type": "pointerDown", "button": 0},
+            {"type": "pause", "duration": hold_ms},
+            {"type": "pointerUp", "button": 0},
+        ]);
+        let mouse = json!({"type": "pointer", "id": "mouse", "actions": actions});
+        self.send("actions", json!({"actions": [mouse]}));
+    }
+
+    /// Checks that the page fits a phone in dark mode and a desktop, and takes a screenshot of each.
+    pub fn look(&self, name: &str) {
+        for (width, scheme, device) in [(390, "dark", "phone"), (1200, "light", "desktop")] {
+            self.emulate(width, scheme);
+            wait("the page to fit", || {
+                self.evaluate("document.documentElement.scrollWidth <= innerWidth") == true
+            });
+            self.screenshot(&format!("{name}-{device}"));
+        }
     }
 
     pub fn type_keys(&self, keys: &str) {

@@ -1,8 +1,11 @@
 //! A real Prometheus and a real browser watch a failover.
 
+mod blind;
 mod browser;
 mod outage;
+mod reports;
 mod rules;
+mod using;
 
 use std::fs;
 
@@ -79,10 +82,14 @@ fn log_in<'a>(lab: &Lab, group: &Group<'_>, run: browser::Run<'a>) -> (Process, 
     browser
         .send("url", json!({"url": format!("https://{}:{PORT}/", lab.host("m2").unwrap().ip())}));
     let token = group.expect("m1", &["token", "create", "ann", "--role", "operator"]).unwrap();
-    browser.wait_text("conclave token create");
-    browser.type_keys(&format!("{}\u{e007}", token.trim()));
+    sign_in(&browser, token.trim());
     browser.wait_text("app1 is protected");
     (driver, browser)
+}
+
+fn sign_in(browser: &Browser<'_>, token: &str) {
+    browser.wait_text("conclave token create");
+    browser.type_keys(&format!("{token}\u{e007}"));
 }
 
 fn query(client: &Host, expression: &str) -> Value {

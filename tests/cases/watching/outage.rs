@@ -2,23 +2,12 @@
 
 use super::{browser::Browser, group_with_http, log_in, on, stand};
 
-/// Checks that the page fits a phone and a desktop, and takes a screenshot of each.
-fn look(browser: &Browser<'_>, name: &str) {
-    for (width, device) in [(390, "phone"), (1200, "desktop")] {
-        browser.emulate(width, "light");
-        stand::wait("the page to fit", || {
-            browser.evaluate("document.documentElement.scrollWidth <= innerWidth") == true
-        });
-        browser.screenshot(&format!("{name}-{device}"));
-    }
-}
-
 /// Opens an action's dialog, and confirms it once its dry run has passed.
 fn act(browser: &Browser<'_>, verb: &str, result: &str) {
     browser.press(&format!("{verb}…"));
     browser.wait_text("The dry run passed");
     assert_eq!(browser.evaluate("document.body.innerText.includes('Accept the loss')"), false);
-    look(browser, &verb.to_lowercase().replace(' ', "-"));
+    browser.look(&verb.to_lowercase().replace(' ', "-"));
     browser.press(verb);
     browser.wait_text(result);
     browser.type_keys("\u{e00c}");
@@ -41,7 +30,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.press("app1");
     browser.wait_text("version ");
     browser.wait_text("position ");
-    look(&browser, "healthy");
+    browser.look("healthy");
     let is_first = "document.querySelector('.topology').getBoundingClientRect().top < 300";
     assert_eq!(browser.evaluate(is_first), true);
     browser.press("Details");
@@ -51,7 +40,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
 
     act(&browser, "Drain", "Done.");
     browser.wait_text("MAINTENANCE");
-    look(&browser, "maintenance");
+    browser.look("maintenance");
     assert_eq!(alarms(), 0);
     assert!(first_lines().contains("conclave undrain app1 db"));
     act(&browser, "Undrain", "Done.");
@@ -62,13 +51,13 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.wait_text("db1 is down, and no failover starts");
     browser.wait_text("db1 has been down for ");
     stand::wait("one alarm alone", || alarms() == 1);
-    look(&browser, "outage");
+    browser.look("outage");
     let lines = first_lines();
     assert!(lines.contains("db1 is down") && lines.contains("conclave failover app1"), "{lines}");
     act(&browser, "Fail over", "The failover is complete");
     group.expect("m1", &["resume", "app1"]).unwrap();
     browser.wait_text("Failover app1-1");
-    look(&browser, "after");
+    browser.look("after");
 
     lab.host("db1").unwrap().start_mysqld().unwrap();
     act(&browser, "End the interval", "Done.");
@@ -82,7 +71,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     stand::examined(&group, "db1");
     browser.press("Rejoin…");
     browser.wait_text("--discard-all");
-    look(&browser, "refused-rejoin");
+    browser.look("refused-rejoin");
     browser.evaluate("(it => (it.value = 'discard_all', it.dispatchEvent(new Event('change'))))(document.querySelector('dialog select'))");
     browser.wait_text("The rebuild replaces all data of db1");
     browser.press("Rejoin");
@@ -98,7 +87,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.type_keys("\u{e00c}");
     browser.press("Audit log");
     browser.wait_text("undrain");
-    look(&browser, "audit");
+    browser.look("audit");
     browser.press("Conclave");
     browser.wait_text("app1 is ");
     for (words, rows) in [("10.77.2.11", 1), ("db9", 0)] {

@@ -76,14 +76,14 @@ fn wait_member(group: &Group<'_>, name: &str) {
     group.wait_cluster(&format!("waiting for {name} to replicate"), SOON, is_back).unwrap();
 }
 
-fn filter_input(host: &Host, rule: &str) {
+pub(super) fn filter_input(host: &Host, rule: &str) {
     let rules = format!(
         "table inet case {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}"
     );
     assert!(host.run("nft", &["-f", "-"], rules.as_bytes()).unwrap().status.success());
 }
 
-fn end_filter(host: &Host) {
+pub(super) fn end_filter(host: &Host) {
     assert!(host.run("nft", &["delete", "table", "inet", "case"], &[]).unwrap().status.success());
 }
 
