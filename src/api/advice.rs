@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    decide::View,
+    decide::{View, rules::status::remedy},
     model::{ClusterDefinition, ClusterName, Mode, Refusal, Rejection},
 };
 use conclave_raft::MemberNode;
 
-use super::{catalogue, handle::crowded_rack};
+use super::handle::crowded_rack;
 
 /// A rejection with its remedy.
 pub fn rejection(rejection: &Rejection) -> String {
@@ -36,20 +36,21 @@ pub fn rejection_in(cluster: &ClusterName, found: &Rejection) -> String {
 
 /// As [`refusal`], with the cluster's name in the remedy.
 pub fn refusal_in(cluster: &ClusterName, refusal: &Refusal) -> String {
-    let (code, sentence) = (refusal.code(), refusal.sentence());
-    format!("{code}: {sentence}; remedy: {}", catalogue::remedy::of_refusal(cluster, refusal))
+    line(refusal, &refusal.remedy().on(refusal.server()).text(cluster))
 }
 
 /// [`refusal_in`], with the remedy for the cluster's present state.
 pub(crate) fn refusal_now(view: &View, cluster: &ClusterName, refusal: &Refusal) -> String {
-    let remedy = catalogue::remedy::of_refusal_now(view, cluster, refusal);
-    format!("{}: {}; remedy: {remedy}", refusal.code(), refusal.sentence())
+    line(refusal, &remedy::of_refusal(view, cluster, refusal).text(cluster))
 }
 
 /// A refusal with its remedy.
 pub fn refusal(refusal: &Refusal) -> String {
-    let (code, sentence) = (refusal.code(), refusal.sentence());
-    format!("{code}: {sentence}; remedy: {}", catalogue::refusal_remedy(refusal))
+    line(refusal, &refusal.remedy().to_string())
+}
+
+fn line(refusal: &Refusal, remedy: &str) -> String {
+    format!("{}: {}; remedy: {remedy}", refusal.code(), refusal.sentence())
 }
 
 /// What is no mistake in a definition, but worth a second look.

@@ -2,7 +2,6 @@
 //! `conclave explain CODE` and of docs/reference/codes.md.
 
 mod page;
-pub mod remedy;
 
 use conclave_core::model::{Note, Problem, Refusal};
 
@@ -18,7 +17,7 @@ pub struct Entry {
     /// How it comes about.
     pub cause: &'static str,
     /// What to do.
-    pub remedy: &'static str,
+    pub remedy: String,
 }
 
 /// Every code, sorted.
@@ -27,19 +26,19 @@ pub fn all() -> Vec<Entry> {
         code: refusal.code(),
         sentence: refusal.sentence(),
         cause: refusal.cause(),
-        remedy: refusal_remedy(&refusal),
+        remedy: refusal.remedy().to_string(),
     });
     let problems = Problem::examples().into_iter().map(|problem| Entry {
         code: problem.code(),
         sentence: problem.sentence(),
         cause: problem.cause(),
-        remedy: problem_remedy(&problem),
+        remedy: problem.remedy().to_string(),
     });
     let notes = Note::examples().into_iter().map(|note| Entry {
         code: note.code(),
         sentence: note.sentence(),
         cause: note.cause(),
-        remedy: note.remedy(),
+        remedy: note.remedy().to_string(),
     });
     let mut out: Vec<Entry> = refusals.chain(problems).chain(notes).collect();
     out.sort_by_key(|entry| entry.code);
@@ -53,17 +52,4 @@ pub fn find(code: &str) -> Option<Entry> {
         entry.code == code || bare == code
     };
     all().into_iter().find(is_it)
-}
-
-/// What to do about a refusal; where waiting is the remedy, it says so.
-pub fn refusal_remedy(refusal: &Refusal) -> &'static str {
-    match refusal.remedy() {
-        "" => "Wait. This clears within seconds.",
-        remedy => remedy,
-    }
-}
-
-/// What to do about a problem, with `CLUSTER` and `SERVER` for the names. [`remedy`] fills them in.
-pub fn problem_remedy(problem: &Problem) -> &'static str {
-    problem.remedy()
 }

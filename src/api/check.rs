@@ -12,7 +12,6 @@ use conclave_core::{
 
 use super::{
     admission::{self, Entries},
-    catalogue,
     document::{CheckDocument, FORMAT, FindingDocument, Health, LoginDocument},
     handle::Tried,
     sentence,
@@ -152,13 +151,13 @@ fn no_login(me: u64, server: &ServerName, why: &str) -> FindingDocument {
 }
 
 fn of_problem(view: &View, name: &ClusterName, found: &Problem) -> FindingDocument {
-    let definition = view.group.get(name).map(|cluster| &cluster.definition);
     FindingDocument {
         server: found.server().map(ToString::to_string),
         code: Some(found.code().into()),
         health: if found.is_critical() { Health::Critical } else { Health::Warning },
         what: found.sentence(),
-        remedy: catalogue::remedy::of_problem(name, definition, found),
+        remedy: conclave_core::decide::rules::status::remedy::of_problem(view, name, found)
+            .text(name),
     }
 }
 

@@ -3,6 +3,7 @@
 //! microseconds (`_us`) or seconds (`_s`) unless they say otherwise.
 
 mod access;
+mod action;
 mod change;
 mod headline;
 pub(crate) mod job;
@@ -16,6 +17,7 @@ pub(crate) mod verify;
 mod witness;
 
 pub use self::access::{AccessDocument, AuditDocument, AuditLine, RevokedLine, TokenLine};
+pub use self::action::ActionDocument;
 pub use self::change::ChangeDocument;
 pub use self::proxy::ProxyDocument;
 pub use self::publisher::PublisherDocument;
@@ -227,6 +229,9 @@ pub struct ReasonDocument {
     pub sentence: String,
     /// What the operator should do; empty: wait.
     pub remedy: String,
+    /// The actions in that remedy, in its order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<ActionDocument>,
     /// The server that the reason is about; missing: none, or more than one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,

@@ -20,7 +20,6 @@ use conclave_core::{
 };
 
 use super::{
-    catalogue,
     document::{
         BallotDocument, GtidDocument, ProgressDocument, ReasonDocument, RunDocument, StepDocument,
     },
@@ -67,23 +66,33 @@ pub fn cause(cause: &Cause) -> String {
 
 /// A refusal for documents, with the real names in its remedy.
 pub fn refusal_in(cluster: &ClusterName, found: &Refusal) -> ReasonDocument {
-    ReasonDocument { remedy: catalogue::remedy::of_refusal(cluster, found), ..refusal(found) }
+    advised(cluster, found, &found.remedy().on(found.server()))
 }
 
 /// [`refusal_in`], with the remedy for the cluster's present state.
 pub(crate) fn refusal_now(view: &View, cluster: &ClusterName, found: &Refusal) -> ReasonDocument {
-    ReasonDocument {
-        remedy: catalogue::remedy::of_refusal_now(view, cluster, found),
-        ..refusal(found)
-    }
+    advised(
+        cluster,
+        found,
+        &conclave_core::decide::rules::status::remedy::of_refusal(view, cluster, found),
+    )
 }
 
 /// A refusal for documents, where the cluster is not known.
 pub fn refusal(refusal: &Refusal) -> ReasonDocument {
+    advised(&"CLUSTER".into(), refusal, &refusal.remedy())
+}
+
+fn advised(
+    cluster: &ClusterName,
+    refusal: &Refusal,
+    advice: &conclave_core::model::advice::Advice,
+) -> ReasonDocument {
     ReasonDocument {
         code: refusal.code().into(),
         sentence: refusal.sentence(),
-        remedy: catalogue::refusal_remedy(refusal).into(),
+        remedy: advice.text(cluster),
+        actions: super::document::ActionDocument::list(advice, cluster),
         server: refusal.server().map(ToString::to_string),
         finding: match refusal {
             Refusal::NoPrimary { why: text }

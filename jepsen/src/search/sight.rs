@@ -71,11 +71,28 @@ impl Site for Servers<'_> {
         let refusals = list(&cluster["forecasts"]).flat_map(|it| list(&it["refusals"]));
         let reasons =
             list(&cluster["problems"]).chain(refusals).chain(list(&explained["refusals"]));
+        let action = |it: &Value| conclave_search::Action {
+            kind: text(&it["kind"]),
+            when: text(&it["when"]),
+            server: it["server"].as_str().map(Into::into),
+            command: text(&it["command"]),
+            args: list(&it["args"]).map(text).collect(),
+        };
+        let printed =
+            list(&cluster["problems"]).chain(list(&cluster["notes"])).chain([&cluster["headline"]]);
+        let printed =
+            printed.chain(list(&cluster["forecasts"]).flat_map(|it| list(&it["refusals"])));
+        let commands = printed.flat_map(|reason| {
+            let commands = list(&reason["actions"]).filter(|it| it["is_command"] == true);
+            commands.map(move |it| (text(&reason["code"]), action(it)))
+        });
+        let entries = list(&cluster["problems"]).filter(|it| it["is_consequence"] != true);
+        let first = [&cluster["headline"]].into_iter().chain(entries).find(|it| it.is_object());
         let reason = |it: &Value| Reason {
             code: text(&it["code"]),
             server: it["server"].as_str().map(Into::into),
             sentence: text(&it["sentence"]),
-            remedy: text(&it["remedy"]),
+            remedy: list(&it["actions"]).map(action).collect(),
         };
         let forecast = |it: &Value| Forecast {
             fails_over: it["to"].is_string(),
@@ -88,13 +105,9 @@ impl Site for Servers<'_> {
             is_sound: ["full", "checking", "partial"].contains(&&*level),
             forecasts: list(&cluster["forecasts"]).map(forecast).collect(),
             reasons: reasons.map(reason).collect(),
-            remedy: list(&cluster["problems"])
-                .filter(|it| it["is_consequence"] != true)
-                .fold(cluster["headline"]["remedy"].as_str(), |first, it| {
-                    first.or(it["remedy"].as_str())
-                })
-                .unwrap_or_default()
-                .into(),
+            remedy: first.into_iter().flat_map(|it| list(&it["actions"])).map(action).collect(),
+            commands: commands.collect(),
+            is_at_rest: cluster["problems"][0].is_null() && cluster["attempt"].is_null(),
             has_routine: cluster["routine"]["is_over"] == false,
         })
     }

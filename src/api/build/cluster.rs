@@ -10,6 +10,7 @@ use conclave_core::{
                 headline::{self as top, Assessment},
                 note,
                 protection::Signs,
+                remedy,
             },
         },
     },
@@ -19,10 +20,9 @@ use conclave_core::{
 
 use super::{forecast, headline, publisher, server};
 use crate::api::{
-    catalogue,
     document::{
-        AttemptDocument, ClusterDocument, Health, LastAttemptDocument, ProblemDocument,
-        ReasonDocument, RiskDocument, VipDocument,
+        ActionDocument, AttemptDocument, ClusterDocument, Health, LastAttemptDocument,
+        ProblemDocument, ReasonDocument, RiskDocument, VipDocument,
     },
     handle::Findings,
     sentence,
@@ -78,7 +78,7 @@ pub(super) fn document(
         notes: crate::contain::call(|| note::list(view, name))
             .unwrap_or_default()
             .iter()
-            .map(|it| noted(name, it))
+            .map(|it| noted(view, name, it))
             .collect(),
         name: name.to_string(),
         health,
@@ -100,7 +100,7 @@ pub(super) fn document(
             Some(_) | None => Vec::new(),
         },
         problems: findings.problems.iter().enumerate().map(problem).collect(),
-        headline: account.headline.clone().map(headline::document),
+        headline: account.headline.clone().map(|it| headline::document(name, it)),
         protection: None,
         failed_over_wall_ms: failover.map(|it| it.opening.wall_ms),
         is_loss_ruled_out: failover.map(Attempt::rules_loss_out),
@@ -162,14 +162,16 @@ fn health(cluster: &ClusterState, findings: &Findings) -> Health {
 }
 
 fn problem(view: &View, cluster: &ClusterState, problem: &Problem) -> ProblemDocument {
-    let definition = &cluster.definition;
+    let name = &cluster.definition.name;
+    let advice = remedy::of_problem(view, name, problem);
     ProblemDocument {
         is_critical: problem.is_critical(),
         is_consequence: false,
         reason: ReasonDocument {
             code: problem.code().into(),
             sentence: problem.sentence(),
-            remedy: catalogue::remedy::of_problem_now(view, definition, problem),
+            remedy: advice.text(name),
+            actions: ActionDocument::list(&advice, name),
             server: problem.server().map(ToString::to_string),
             finding: match problem {
                 Problem::NoPrimary { why: text }
@@ -182,15 +184,13 @@ fn problem(view: &View, cluster: &ClusterState, problem: &Problem) -> ProblemDoc
     }
 }
 
-fn noted(cluster: &ClusterName, note: &Note) -> ReasonDocument {
+fn noted(view: &View, cluster: &ClusterName, note: &Note) -> ReasonDocument {
+    let advice = remedy::of_note(view, cluster, note);
     ReasonDocument {
         code: note.code().into(),
         sentence: note.sentence(),
-        remedy: if note.needs_operator() {
-            catalogue::remedy::of_note(cluster, note)
-        } else {
-            String::new()
-        },
+        remedy: advice.text(cluster),
+        actions: ActionDocument::list(&advice, cluster),
         server: note.server().map(ToString::to_string),
         finding: None,
     }

@@ -1,14 +1,15 @@
 //! Puts the answer of [`conclave_core::decide::rules::status::headline`] into the status document.
 
-use conclave_core::decide::rules::status::headline as rule;
+use conclave_core::{decide::rules::status::headline as rule, model::ClusterName};
 
 use crate::{
-    api::document::{Headline, Situation},
+    api::document::{ActionDocument, Headline, Situation},
     clock::utc,
 };
 
-pub(super) fn document(found: rule::Headline) -> Headline {
+pub(super) fn document(cluster: &ClusterName, found: rule::Headline) -> Headline {
     let until = found.until_ms.map(|ms| format!(" until {}", utc(ms))).unwrap_or_default();
+    let actions = ActionDocument::list(&found.remedy, cluster);
     Headline {
         situation: match found.situation {
             rule::Situation::Outage => Situation::Outage,
@@ -19,7 +20,8 @@ pub(super) fn document(found: rule::Headline) -> Headline {
             rule::Situation::Interval => Situation::Interval,
         },
         cause: found.cause + &until,
-        remedy: found.remedy,
-        command: found.command,
+        remedy: found.remedy.text(cluster),
+        command: actions.last().and_then(|it| it.command.clone()).filter(|_| found.has_command),
+        actions,
     }
 }

@@ -26,6 +26,9 @@ pub struct Headline {
     pub cause: String,
     /// The operator's next action, in sentences.
     pub remedy: String,
+    /// The actions in that remedy, in its order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<super::ActionDocument>,
     /// The command in that remedy; absent if the remedy needs a repair or a choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,

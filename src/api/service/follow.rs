@@ -18,7 +18,6 @@ use super::{
     error::ApiError,
 };
 use crate::api::{
-    catalogue,
     follow::news,
     handle::ManagerHandle,
     pb::{End, Progress},
@@ -154,7 +153,7 @@ impl<D: ManagerHandle> Follow<D> {
         }
         let view = self.handle.snapshot_of(&self.cluster).view;
         for refusal in refusals {
-            let remedy = catalogue::remedy::of_refusal_now(&view, &self.cluster, &refusal);
+            let remedy = sentence::refusal_now(&view, &self.cluster, &refusal).remedy;
             self.say(&format!("{}: {}", refusal.code(), refusal.sentence()));
             self.say(&format!("    remedy: {remedy}"));
         }

@@ -121,7 +121,7 @@ pub fn code(entry: &Entry, paint: Paint) -> String {
     let mut out = format!("{}\n", paint.strong(entry.code));
     out += &wrap("  example: ", 11, &entry.sentence);
     out += &wrap("  cause:   ", 11, entry.cause);
-    out + &wrap("  remedy:  ", 11, entry.remedy)
+    out + &wrap("  remedy:  ", 11, &entry.remedy)
 }
 
 /// All codes with their sentences.

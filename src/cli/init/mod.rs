@@ -285,11 +285,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         .into_iter()
         .filter(|it| !args.check && (args.proxy.is_none() || *it != Note::NoClientRoute));
     findings.notes.extend(notes.map(|it| {
-        format!(
-            "{}. {}",
-            it.sentence(),
-            crate::api::catalogue::remedy::of_note(&definition.name, &it)
-        )
+        format!("{}. {}", it.sentence(), it.remedy().on(it.server()).text(&definition.name))
     }));
     findings.ignored_keys.clone_from(&imported.ignored_keys);
     let managers =

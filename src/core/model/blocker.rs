@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Blockage, GtidSet, HostFault, LockKind, ServerName};
+use super::{
+    Blockage, GtidSet, HostFault, LockKind, ServerName,
+    advice::{Action, Advice, Failover, Goal, chosen, now},
+};
 
 /// Why a server would refuse a replica's login.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,13 +187,11 @@ impl Blocker {
     }
 
     /// What the operator can do. `CLUSTER` and `SERVER` stand for the names.
-    pub fn remedy(&self) -> &'static str {
-        match self {
+    pub fn remedy(&self) -> Advice {
+        let failover = Action::Failover(Failover::PLAIN);
+        let words = match self {
             Blocker::Blocked { by } => by.remedy(),
-            Blocker::Offline => {
-                "Run `SET GLOBAL offline_mode = OFF` on SERVER, or take it out of service with \
-                 `conclave drain CLUSTER SERVER`."
-            }
+            Blocker::Offline => return now(Action::Sql("SET GLOBAL offline_mode = OFF".into()), "Run {} on SERVER,").or(Action::Drain, "or take it out of service with {}."),
             Blocker::Login { fault: LoginFault::NoRoute, .. } => {
                 "Repair the network between that replica and SERVER, or the firewall for its MySQL port."
             }
@@ -201,28 +202,17 @@ impl Blocker {
                 "Compare SHOW CREATE USER and SHOW GRANTS for that account on SERVER and on the \
                  primary."
             }
-            Blocker::LoginError { .. } => {
+            Blocker::LoginError { .. } => return now(Action::Repair,
                 "Correct the cause of that error. If the account does not allow the replica's address, create it for that address on \
                  the primary. If SERVER lacks the account's authentication plugin, load the plugin, or \
-                 give the account another one with ALTER USER on the primary. `conclave switchover CLUSTER --dry-run` makes the managers try again."
-            }
-            Blocker::NoRouteToWitness { .. } => {
-                "Repair the network or the firewall between SERVER and that witness. With SELinux, run \
-                 `semanage port -a -t mysqld_port_t -p tcp PORT` on the host of SERVER."
-            }
+                 give the account another one with ALTER USER on the primary.").and(Action::Look("switchover CLUSTER --dry-run"), "{} makes the managers try again."),
+            Blocker::NoRouteToWitness { .. } => return now(Action::RepairNetwork, "Repair the network or the firewall between SERVER and that witness.").or(Action::Shell("semanage port -a -t mysqld_port_t -p tcp PORT".into()), "With SELinux, run {} on the host of SERVER."),
             Blocker::ReplicaHeld { .. } => {
                 "Start or repair another replica that has acker = true. Or end the backup or the delay on that replica."
             }
-            Blocker::DonorHeld { .. } => {
-                "Start or repair replication on SERVER while the primary runs. If the primary is down, run `conclave failover CLUSTER`."
-            }
-            Blocker::NoLogin => {
-                "Check sshd on the host of SERVER, and run `conclave check ssh CLUSTER`."
-            }
-            Blocker::NoNewConnections { .. } => {
-                "Check the firewall and the error log of SERVER, and the managers' account there. If SERVER is \
-                 the primary and stays like this, stop its mysqld, and the managers fail over."
-            }
+            Blocker::DonorHeld { .. } => return now(Action::Repair, "Start or repair replication on SERVER while the primary runs.").or(failover, "If the primary is down, run {}."),
+            Blocker::NoLogin => return now(Action::Look("check ssh CLUSTER"), "Check sshd on the host of SERVER, and run {}."),
+            Blocker::NoNewConnections { .. } => return now(Action::Repair, "Check the firewall and the error log of SERVER, and the managers' account there.").or(Action::StopMysqld, "If SERVER is the primary and stays like this, stop its mysqld, and the managers fail over."),
             Blocker::PasswordsExpire { .. } => {
                 "On the primary, run ALTER USER ... PASSWORD EXPIRE NEVER for these accounts. If the primary is down, run it on \
                  each replica with sql_log_bin = 0. Or give them new \
@@ -233,25 +223,16 @@ impl Blocker {
             Blocker::SameServerId { .. } => "Give SERVER a unique server_id.",
             Blocker::LogsRows { .. } => "Give all servers of CLUSTER the same binlog_format.",
             Blocker::NoScheduler => "Set event_scheduler = OFF on SERVER, and restart mysqld.",
-            Blocker::Privileges { .. } => {
-                "Run `conclave grants` to print the GRANT statements, and execute them on the \
-                 primary."
-            }
-            Blocker::Backlog { .. } => {
-                "Wait. The failover starts once SERVER has caught up, unless the primary answers \
-                 again. If the primary is dead, `conclave failover CLUSTER` starts it now."
-            }
-            Blocker::NewerToken { .. } => {
-                "Another group has managed CLUSTER. If it no longer does, run `conclave cluster take-over CLUSTER`."
-            }
+            Blocker::Privileges { .. } => return now(Action::Grants(None), "Run {} to print the GRANT statements, and execute them on the primary."),
+            Blocker::Backlog { .. } => return now(Action::Wait(Goal::Failover), "Wait. The failover starts once SERVER has caught up, unless the primary answers again.").or(failover, "If the primary is dead, {} starts it now."),
+            Blocker::NewerToken { .. } => return chosen(Action::TakeOver, "Another group has managed CLUSTER. If it no longer does, run {}."),
             Blocker::Host { fault } => match fault {
                 HostFault::DamagedToken => {
                     "If no other group manages SERVER, remove the file turnstile.CLUSTER from /var/lib/conclave and \
                      /run/conclave on its host."
                 }
                 HostFault::Fenced { .. } => {
-                    "The managers remove that file. If it stays, remove it on the host of SERVER \
-                     and run `systemctl daemon-reload`."
+                    "The managers remove that file. If it stays, remove it on the host of SERVER, and reload systemd."
                 }
                 HostFault::OtherHost | HostFault::DataDirUnknown | HostFault::OtherUnit { .. } => {
                     "Correct ssh, data_dir or service for SERVER in the cluster configuration."
@@ -285,7 +266,8 @@ impl Blocker {
                      in the cluster configuration."
                 }
             },
-        }
+        };
+        words.into()
     }
 }
 

@@ -1,6 +1,7 @@
 //! Values: the words of the product. No behaviour beyond arithmetic and formatting.
 
 mod account_change;
+pub mod advice;
 mod agent;
 pub mod alert;
 mod apply_rate;

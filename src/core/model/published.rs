@@ -198,7 +198,7 @@ impl PublisherFault {
                 cause: "A person or a program changed values that the managers own. The leader writes the \
                     agreed values again, and shows this problem for one more minute.",
                 remedy: "Stop the script or tool that writes these values. To take a replica out of the \
-                    readers, use `conclave drain`.",
+                    readers, drain it.",
                 example: "mysql/master/app1 held nothing instead of \"db1:3306\"; the managers have repaired it",
             },
             Self::Superseded => Entry {

@@ -120,6 +120,49 @@ pub enum Act {
 }
 
 impl Act {
+    /// Whether it befalls the cluster without a person. Power and networks also return that way.
+    pub(crate) fn is_accident(self) -> bool {
+        use Act::*;
+        matches!(
+            self,
+            Kill | Freeze
+                | Thaw
+                | PowerOff
+                | Destroy
+                | HostDown
+                | HostUp
+                | LoseHost
+                | Cut(_)
+                | RepairNetwork
+                | Delay
+                | LargeCommit(_)
+                | SlowStart(_)
+                | KillManagers(_)
+                | FreezeManagers(_)
+                | ThawManagers
+                | Wait(_)
+                | WaitUpTo(_)
+                | AwaitPromotion
+                | Witness(Fate::Kill | Fate::Pause | Fate::PowerOff | Fate::Lose)
+                | Witnesses(Fate::Kill | Fate::PowerOff)
+                | Fault(
+                    "kill_primary"
+                        | "kill_server"
+                        | "hang_server"
+                        | "power_off"
+                        | "part"
+                        | "isolate"
+                        | "slow"
+                        | "kill_manager"
+                        | "kill_leader"
+                        | "stall_manager"
+                        | "stall_leader"
+                        | "kill_both"
+                        | "stall_all"
+                )
+        )
+    }
+
     /// Its effect on a witness, if it has one.
     pub(crate) fn fate(self) -> Option<Fate> {
         let (Self::Witness(fate) | Self::Witnesses(fate)) = self else { return None };

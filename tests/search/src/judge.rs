@@ -27,6 +27,8 @@ pub enum Statement {
     /// Obeying status loses no acknowledged write that a running host has, and stops no working writes. It ends in protection if
     /// enough hosts run.
     Obeying,
+    /// If an event ends without a person, status has printed no command at any moment of it.
+    NoCommand,
     /// The managers never stop a healthy primary's commits, and never prolong a pause.
     NoHarm,
     /// The simulator's invariants hold.

@@ -13,6 +13,7 @@ mod past;
 mod play;
 mod remedy;
 mod shrink;
+mod silence;
 mod site;
 mod story;
 #[cfg(test)]
@@ -28,7 +29,8 @@ pub use self::{
     past::{Event, PASTS, Past},
     play::{Outcome, play},
     shrink::shrink,
-    site::{Forecast, Reason, Report, Site, Status, Write},
+    silence::Silence,
+    site::{Action, Forecast, Reason, Report, Site, Status, Write},
     story::{Cluster, Mode, Story},
     triggers::{LASTING, QUIET, RELEASING, SLOW, TRIGGERS, Trigger},
 };

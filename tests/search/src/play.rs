@@ -8,7 +8,7 @@ mod operator;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    Act, Fate, Mode, Site, Statement, Status, Story, Violation,
+    Act, Fate, Mode, Silence, Site, Statement, Status, Story, Violation,
     act::{At, Steps},
     conditions::Condition,
     judge,
@@ -40,6 +40,8 @@ pub struct Outcome {
     pub promotions: usize,
     /// The acknowledged writes.
     pub writes: usize,
+    /// The events that ended without a person.
+    pub unattended: usize,
     /// The remedies that the operator followed.
     pub remedies: Vec<String>,
 }
@@ -61,11 +63,13 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         first_reports: Vec::new(),
         backed_up: BTreeSet::new(),
         dba: obedience::Dba::default(),
+        silence: None,
         outcome: Outcome::default(),
     };
     let began = play.site.now();
     play.prepare()?;
     play.judge_calm(began);
+    play.silence = Some(Silence::default());
     let before = play.look();
     play.outcome.was_protected = before.status.is_protected;
     play.outcome.warnings = before.status.reasons.iter().map(|it| it.sentence.clone()).collect();
@@ -100,7 +104,12 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
     if !is_back {
         play.follow_remedies(&before, struck)?;
     }
+    // The aftermath begins with a person's work, so the healing gets its time first.
+    play.wait(if story.cluster.heals { MARGIN_MS } else { 0 }, |me| {
+        !me.lost.is_empty() || !me.silence.as_ref().is_some_and(Silence::is_waiting)
+    });
     play.judge_aftermath(&before, triggered)?;
+    play.outcome.unattended = play.silence.as_ref().map_or(0, |it| it.events);
     play.outcome.is_promise_due =
         play.outcome.was_protected && !play.has_accepted_loss && !play.is_released();
     Ok(play.outcome)
@@ -124,6 +133,8 @@ struct Play<'a> {
     /// The servers that the operator has backed up, because a remedy said so.
     backed_up: BTreeSet<String>,
     dba: obedience::Dba,
+    /// It begins with the triggers.
+    silence: Option<Silence>,
     outcome: Outcome,
 }
 
@@ -199,6 +210,12 @@ impl Play<'_> {
     }
 
     fn act(&mut self, act: Act, server: &str, named: &str) -> Result<(), String> {
+        let names = self.story.cluster.names();
+        let mut living = names.iter().filter(|it| !self.lost.contains(*it));
+        // A mend also starts each mysqld that is down.
+        if !(act.is_accident() || act == Act::Mend && living.all(|it| self.site.is_running(it))) {
+            self.attend();
+        }
         match act {
             Act::Wait(millis) => self.pass(millis)?,
             Act::LargeCommit(millis) => {
@@ -232,8 +249,25 @@ impl Play<'_> {
         Ok(())
     }
 
+    /// A person acts.
+    fn attend(&mut self) {
+        let now = self.site.now();
+        self.silence.iter_mut().for_each(|it| it.attend(now));
+    }
+
+    /// Lets a moment pass, and takes a sample of status.
+    fn glance(&mut self, millis: u64) {
+        self.site.pass(millis);
+        if self.silence.is_some() {
+            self.status();
+        }
+    }
+
     fn status(&mut self) -> Status {
-        let status = self.site.status().unwrap_or_default();
+        let (status, now) = (self.site.status().unwrap_or_default(), self.site.now());
+        if let Some(Err(how)) = self.silence.as_mut().map(|it| it.see(&status, now)) {
+            self.broken(Statement::NoCommand, how);
+        }
         if !status.primary.is_empty() {
             self.primary.clone_from(&status.primary);
         }
@@ -252,7 +286,7 @@ impl Play<'_> {
             if self.site.now() >= end {
                 return false;
             }
-            self.site.pass(GLANCE_MS);
+            self.glance(GLANCE_MS);
         }
         true
     }

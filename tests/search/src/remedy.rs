@@ -1,7 +1,8 @@
-//! The tasks that a problem or a refusal gives an operator. They follow from its code, and from the commands and SQL
-//! statements in its remedy.
+//! The tasks that a problem or a refusal gives an operator. They follow from its code, and from the actions of its remedy.
 
 use std::collections::BTreeSet;
+
+use crate::{Action, Reason};
 
 /// How far the operator is willing to go. The operator tries the mildest remedies first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,9 +37,9 @@ pub(crate) enum Task {
     Command(Vec<String>),
 }
 
-const STATEMENTS: [&str; 2] = ["SET GLOBAL read_only = OFF", GO_ONLINE];
+const STATEMENTS: [&str; 3] =
+    ["SET GLOBAL read_only = OFF", "SET GLOBAL read_only = ON", GO_ONLINE];
 pub(crate) const GO_ONLINE: &str = "SET GLOBAL offline_mode = OFF";
-const CLOSE: &str = "SET GLOBAL read_only = ON";
 
 /// The work on hosts, servers and the network that docs/reference/codes.md asks for.
 fn repairs(code: &str, server: Option<&str>) -> Vec<Task> {
@@ -74,74 +75,41 @@ fn repairs(code: &str, server: Option<&str>) -> Vec<Task> {
     }
 }
 
-/// The tasks of one reason. `server` is the server that it is about.
-pub(crate) fn read(
-    (code, remedy): (&str, &str),
-    server: Option<&str>,
-    is_primary_down: bool,
-    resolve: Resolve,
-) -> BTreeSet<Task> {
-    let (mut tasks, remedy) =
-        (BTreeSet::new(), remedy.split_whitespace().collect::<Vec<_>>().join(" "));
+/// The tasks of one reason.
+pub(crate) fn read(reason: &Reason, is_primary_down: bool, resolve: Resolve) -> BTreeSet<Task> {
+    let (mut tasks, code) = (BTreeSet::new(), &*reason.code);
     let (is_last_resort, do_commits_hang) =
         (resolve == Resolve::LastResort, code == "problem.last_acker_lost");
     if resolve >= Resolve::Repairs {
-        tasks.extend(repairs(code, server));
-        let closed = remedy
-            .split(CLOSE)
-            .skip(1)
-            .filter_map(|it| it.split([' ', '.']).find(|it| it.starts_with("db")));
-        tasks.extend(closed.map(|at| Task::Sql(at.into(), CLOSE)));
-        let statements = STATEMENTS.into_iter().filter(|it| remedy.contains(it));
-        tasks.extend(statements.filter_map(|it| Some(Task::Sql(server?.into(), it))));
+        tasks.extend(repairs(code, reason.server.as_deref()));
+        tasks.extend(reason.remedy.iter().filter_map(|action| {
+            let statement = STATEMENTS.into_iter().find(|it| action.command == *it)?;
+            Some(Task::Sql(action.server.clone()?, statement))
+        }));
     }
     tasks.extend((is_last_resort && do_commits_hang).then_some(Task::LowerAcks));
-    for command in remedy.split('`').filter_map(|it| it.strip_prefix("conclave ")) {
-        let words: Vec<&str> = command.split(' ').collect();
-        let has = |flag| words.contains(&flag);
-        let applies = match words[..] {
-            ["failover", ..] if code == "problem.attempt_stuck" => false,
-            ["failover", ..] => is_primary_down || do_commits_hang || has("--to"),
-            ["resume" | "rejoin" | "undrain", ..]
-            | ["server", "accept", ..]
-            | ["routine", "cancel", ..] => true,
-            ["abandon", ..] => is_last_resort,
-            ["drain", ..] => is_last_resort && remedy.contains("--accept-loss"),
+    let applies = |action: &&Action| {
+        let has = |flag: &str| action.args.iter().any(|it| it == flag);
+        let is_due = match &*action.kind {
+            "failover" if code == "problem.attempt_stuck" => false,
+            "failover" if has("--to") => action.when == "now" || is_last_resort,
+            "failover" => is_primary_down || do_commits_hang,
+            "resume" | "rejoin" | "undrain" | "accept" => true,
+            "abandon" => is_last_resort,
+            "drain" => is_last_resort && action.when == "lost",
             _ => false,
         };
-        if applies
-            && !has("--dry-run")
-            && (is_last_resort || !has("--accept-loss") && !has("--discard-all"))
-        {
-            tasks.insert(Task::Command(words.into_iter().map(Into::into).collect()));
-        }
-    }
+        is_due && (is_last_resort || !has("--accept-loss") && !has("--discard-all"))
+    };
+    tasks.extend(reason.remedy.iter().filter(applies).map(|it| Task::Command(it.args.clone())));
     tasks
 }
 
-/// The tasks in the output of refused commands.
-pub(crate) fn read_output(text: &str, is_primary_down: bool, resolve: Resolve) -> BTreeSet<Task> {
-    let codes = text
-        .split_whitespace()
-        .filter(|it| it.starts_with("gate."))
-        .map(|it| (it.trim_end_matches([':', '.']), ""));
-    codes.chain([("", text)]).flat_map(|it| read(it, None, is_primary_down, resolve)).collect()
-}
-
-/// The failover that a refusal's sentence offers, as in `db2: errant transactions ... (--to overrides this)`.
-pub(crate) fn offered(sentence: &str) -> Option<Task> {
-    let (before, flags) = sentence.split_once("(--to ")?;
-    let server =
-        before.split(' ').filter_map(|it| it.strip_suffix(':')).rfind(|it| it.starts_with("db"))?;
-    let loss = flags.starts_with("with --accept-loss").then_some("--accept-loss");
-    Some(Task::Command(
-        ["failover", "app1"]
-            .into_iter()
-            .chain(loss)
-            .chain(["--to", server])
-            .map(Into::into)
-            .collect(),
-    ))
+/// The repairs for the codes in the output of refused commands.
+pub(crate) fn read_output(text: &str, resolve: Resolve) -> BTreeSet<Task> {
+    let codes =
+        text.split_whitespace().filter(|it| it.starts_with("gate.") && resolve >= Resolve::Repairs);
+    codes.flat_map(|it| repairs(it.trim_end_matches([':', '.']), None)).collect()
 }
 
 /// Joins the requests for a failover into one with all their flags, which comes last.

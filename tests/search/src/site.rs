@@ -63,8 +63,12 @@ pub struct Status {
     pub forecasts: Vec<Forecast>,
     /// The problems, and the refusals of a failover.
     pub reasons: Vec<Reason>,
-    /// The first printed remedy; empty if there is none.
-    pub remedy: String,
+    /// The actions of the first printed remedy.
+    pub remedy: Vec<Action>,
+    /// Each command in the headline, the problems, the notes and the forecasts, with the code of its reason.
+    pub commands: Vec<(String, Action)>,
+    /// It shows no problem and no attempt.
+    pub is_at_rest: bool,
     /// A routine has not ended.
     pub has_routine: bool,
 }
@@ -89,8 +93,23 @@ pub struct Reason {
     pub server: Option<String>,
     /// Its sentence.
     pub sentence: String,
-    /// Its printed remedy.
-    pub remedy: String,
+    /// The actions of its remedy.
+    pub remedy: Vec<Action>,
+}
+
+/// One action of a remedy, as in the JSON of status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Action {
+    /// Its kind, such as `wait`, `start_mysqld`, `sql` or `rejoin`.
+    pub kind: String,
+    /// `now`, `chosen` or `lost`.
+    pub when: String,
+    /// The server that it is about.
+    pub server: Option<String>,
+    /// Its command or its statements; empty if it has none.
+    pub command: String,
+    /// The arguments of `conclave`; empty for any other action.
+    pub args: Vec<String>,
 }
 
 /// The report of one failover or switchover.

@@ -57,10 +57,23 @@ fn write_to_an_earlier_primary_after_its_successors_first_answer_is_found() {
 
 #[test]
 fn operator_follows_a_remedy_only_as_far_as_its_conditions_hold() {
-    let text = "Start or repair another replica. If the primary is down, run `conclave failover app1 \
-        --ignore-last-failover`. If it is permanently lost, run `conclave failover app1 --accept-loss`.";
-    let read =
-        |is_down, resolve| remedy::read(("gate.too_few_ackers", text), None, is_down, resolve);
+    let failover = |when: &str, line: &str| Action {
+        kind: "failover".into(),
+        when: when.into(),
+        args: line.split(' ').map(Into::into).collect(),
+        ..Action::default()
+    };
+    let remedy = vec![
+        failover("chosen", "failover app1 --ignore-last-failover"),
+        failover("lost", "failover app1 --accept-loss"),
+    ];
+    let reason = Reason {
+        code: "gate.too_few_ackers".into(),
+        server: None,
+        sentence: String::new(),
+        remedy,
+    };
+    let read = |is_down, resolve| remedy::read(&reason, is_down, resolve);
     let command = |line: &str| Task::Command(line.split(' ').map(Into::into).collect());
     assert_eq!(read(false, Resolve::Commands), BTreeSet::new());
     assert_eq!(read(false, Resolve::LastResort), [Task::Start, Task::Repair(None)].into());
@@ -92,4 +105,28 @@ fn stories_on_real_servers_draw_each_release_with_each_shape_and_route() {
         )));
     }
     assert_eq!(drawn.len(), 5 * 3 * 2);
+}
+
+#[test]
+fn command_is_needless_if_status_withdraws_it_before_a_person_has_acted() {
+    let status = |is_at_rest, kinds: &[&str]| {
+        let command =
+            |kind: &&str| (String::new(), Action { kind: (*kind).into(), ..Action::default() });
+        Status { is_at_rest, commands: kinds.iter().map(command).collect(), ..Status::default() }
+    };
+    let is_silent = |is_attended: bool, samples: &[Status]| {
+        let mut silence = Silence::default();
+        silence.see(&status(true, &["verify"]), 0).unwrap();
+        if is_attended {
+            silence.attend(0);
+        }
+        samples.iter().all(|it| silence.see(it, 10_000_000).is_ok())
+    };
+    let rest = || status(true, &[]);
+    assert!(is_silent(false, &[status(false, &["verify"]), rest()]));
+    assert!(!is_silent(false, &[status(false, &["rejoin"]), status(false, &[]), rest()]));
+    assert!(is_silent(true, &[status(false, &["rejoin"]), rest()]));
+    assert!(!is_silent(true, &[rest(), status(false, &["rejoin"]), rest()]));
+    let interval = [status(false, &[]), status(true, &["end_interval"]), rest()];
+    assert!(is_silent(false, &interval[..2]) && !is_silent(false, &interval));
 }

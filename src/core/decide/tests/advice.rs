@@ -21,11 +21,9 @@ fn told(view: &View) -> (String, Vec<(&'static str, String)>) {
     let found =
         headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &refusals };
     let top = headline::of(view, &name, found);
-    let entry = |it: &Problem| {
-        (it.code(), remedy::of_problem(view, &name, it).unwrap_or(it.remedy().into()))
-    };
+    let entry = |it: &Problem| (it.code(), remedy::of_problem(view, &name, it).text(&name));
     let entries = problems.iter().zip(top.is_consequence).filter(|it| !it.1).map(|it| entry(it.0));
-    (top.headline.map(|it| it.remedy).unwrap_or_default(), entries.collect())
+    (top.headline.map(|it| it.remedy.text(&name)).unwrap_or_default(), entries.collect())
 }
 
 #[test]
@@ -45,7 +43,7 @@ fn replica_that_receives_nothing_is_a_problem_of_the_network() {
     let (_, entries) = told(&view);
     assert_eq!(
         entries,
-        [("problem.replica_broken", "Repair the network between SERVER and its source.".into())]
+        [("problem.replica_broken", "Repair the network between db3 and its source.".into())]
     );
 }
 

@@ -8,17 +8,14 @@ use crate::{
             detection::successor,
             failover::request,
             repair::rejoin,
-            status::{
-                problem,
-                remedy::{self, Remedy},
-            },
+            status::{problem, remedy},
         },
         tick_clusters,
     },
     fixture::*,
     model::{
         Audit, DataReport, Discard, Epoch, GtidSet, Interference, Mono, Problem, Receiver, Refusal,
-        ServerFacts,
+        ServerFacts, advice::Action,
     },
     state::{Command, GroupState, Reply, Standing},
 };
@@ -241,11 +238,14 @@ fn undrain_comes_before_a_loss_and_a_loss_is_offered_only_while_the_primary_is_d
     let mut group = group();
     let refusal = Refusal::TooFewAckers { candidate: name(3), left: 0, acks: 1 };
     let of = |view: &View| remedy::of_refusal(view, &"app1".into(), &refusal);
-    assert_eq!(of(&view(&group, healthy())), Remedy::Usual);
-    assert!(of(&bereft_view(&group)).text(&refusal, "").contains("conclave failover"));
+    assert!(!of(&view(&group, healthy())).has_command());
+    assert!(of(&bereft_view(&group)).actions().any(|it| matches!(it, Action::Failover(_))));
     group.apply(Command::LeaveOut { cluster: "app1".into(), server: name(2), by: Some(ann()) });
-    assert_eq!(of(&bereft_view(&group)), Remedy::Undrain(name(2)));
-    assert!(Refusal::examples().iter().all(|it| !it.remedy().contains("--accept-loss")));
+    let steps = of(&bereft_view(&group)).steps(&"app1".into());
+    assert_eq!(Vec::from_iter(steps.iter().map(|it| it.arguments.join(" "))), ["undrain app1 db2"]);
+    assert!(
+        Refusal::examples().iter().all(|it| !it.remedy().to_string().contains("--accept-loss"))
+    );
 }
 
 #[test]
@@ -257,9 +257,9 @@ fn status_names_no_command_while_the_managers_take_a_former_primary_back() {
         remedy::of_problem(view, &"app1".into(), &Problem::Former { server: name(2) })
     };
     let mut view = view(&group, healthy());
-    assert!(of(&view).unwrap().contains("No command is needed"));
+    assert!(of(&view).is_wait());
     seen(&mut view).observations.insert(name(2), no_look(2));
-    assert!(of(&view).unwrap().starts_with("Start mysqld on SERVER"));
+    assert_eq!(of(&view).actions().next(), Some(&Action::StartMysqld));
 }
 
 #[test]
@@ -402,12 +402,9 @@ fn status_offers_no_copy_of_the_last_acker() {
     let problem =
         Problem::UnloggedImport { server: name(2), primary: name(1), is_last_copy: false };
     let mut view = view(&group(), healthy());
-    assert_eq!(remedy::of_problem(&view, &"app1".into(), &problem), None);
+    assert!(remedy::of_problem(&view, &"app1".into(), &problem).has_command());
     facts_of(&mut view, 3).replica = None;
-    assert!(
-        remedy::of_problem(&view, &"app1".into(), &problem)
-            .is_some_and(|it| !it.contains("rejoin"))
-    );
+    assert!(!remedy::of_problem(&view, &"app1".into(), &problem).has_command());
 }
 
 #[test]
@@ -428,6 +425,6 @@ fn group_that_may_not_adopt_a_moved_primary_says_why() {
     assert!(obstacle(&view).contains("only watch"));
     let moved = problem::list(&view, &"app1".into()).pop().unwrap();
     let remedy = crate::decide::rules::status::remedy::of_problem(&view, &"app1".into(), &moved);
-    assert!(remedy.as_ref().is_some_and(|it| it.contains("cluster remove")), "{remedy:?}");
+    assert_eq!(remedy.actions().next(), Some(&Action::RemoveCluster));
     assert_eq!(proposals(&view), []);
 }

@@ -120,7 +120,9 @@ fn trial_that_has_not_run_or_was_skipped_lowers_the_level_until_an_operator_acce
     };
     skip(&mut view);
     assert_eq!(level(&view), Level::Partial);
-    assert!(note::list(&view, &"app1".into())[0].remedy().contains("\"proved_routes\""));
+    assert!(
+        note::list(&view, &"app1".into())[0].remedy().to_string().contains("\"proved_routes\"")
+    );
 
     group.cluster_mut().definition.policy.assume.insert(Assumption::ProvedRoutes);
     let mut view = audited(&group);
@@ -219,7 +221,10 @@ fn healing_starts_no_mariadb_with_its_tail_while_every_other_server_is_silent() 
         let view = view(&group, [no_look(1), no_look(2), no_look(3)]);
         rules::repair::tasks::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3))
     };
-    assert_eq!(next(Actor::Group), Next::Wait(Awaited::OtherServer));
+    assert_eq!(
+        next(Actor::Group),
+        Next::Wait(Awaited::OtherServer, crate::model::advice::Goal::Start)
+    );
     assert_eq!(next(Actor::Operator { name: "ann".into() }), Next::Run(StepKind::StartServer));
 }
 

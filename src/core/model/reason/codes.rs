@@ -52,10 +52,10 @@ macro_rules! codes {
                 match self { $(Self::$variant $({ $($field),* })? => $cause,)* }
             }
 
-            /// The operator's next action; empty if waiting is the remedy. `CLUSTER` stands for the cluster's name,
-            /// and `SERVER` for [`Self::server`].
-            pub fn remedy(&self) -> &'static str {
-                match self { $(Self::$variant $({ $($field),* })? => $remedy,)* }
+            /// The operator's next action, if the managers do nothing. `SERVER` stands for [`Self::server`].
+            #[allow(clippy::useless_conversion, reason = "an entry without a command is a plain text")]
+            pub fn remedy(&self) -> $crate::model::advice::Advice {
+                match self { $(Self::$variant $({ $($field),* })? => $remedy.into(),)* }
             }
 
             $(#[$flag_doc])*

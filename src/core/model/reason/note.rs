@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{codes, names};
-use crate::model::ServerName;
+use crate::model::{
+    ServerName,
+    advice::{Action::*, chosen, now},
+};
 
 codes! {
     /// A limit of the managers' knowledge about a cluster. It changes neither the health nor the exit code.
@@ -18,8 +21,8 @@ codes! {
         sentence: "no VIP, proxy, publisher or hook would lead the applications to a new primary".into(),
         cause: "A failover makes another server writable. Applications that connect to the old primary's own \
             address then get errors. The managers cannot see a load balancer, or a driver with a list of hosts.",
-        remedy: "Add a VIP or a publisher to the cluster file, or run `conclave proxy CLUSTER`. If a load balancer or \
-            the driver finds the primary, add \"client_route\" to assume in [policy].",
+        remedy: chosen(Proxy, "Add a VIP or a publisher to the cluster file, or run {}.")
+            .or(Repair, "If a load balancer or the driver finds the primary, add \"client_route\" to assume in [policy]."),
         examples: [Self::NoClientRoute],
         needs_operator: true,
     }
@@ -100,8 +103,7 @@ codes! {
         cause: "Equal GTIDs do not prove equal rows. A replica in doubt is promoted last, and is no donor. After a reload from a \
             dump it is no candidate, and gets no readers. The leader compares the rows once, when the cause has ended and the \
             server replicates. Equal rows end the doubt.",
-        remedy: "If this note stays, run `conclave verify CLUSTER`. If you have checked the rows yourself, run `conclave server \
-            accept CLUSTER SERVER`.",
+        remedy: now(Verify, "Run {}.").or(Accept, "If you have checked the rows yourself, run {}."),
         examples: [Self::RowsInDoubt {
             server: "db2".into(),
             why: crate::model::MissingRows::Skipped.sentence().into(),
@@ -115,7 +117,7 @@ codes! {
         server: None,
         sentence: format!("the rows of {} have not been compared with the primary's", names(servers)),
         cause: "Equal GTIDs do not prove equal rows. A replica may have skipped a transaction years ago.",
-        remedy: "Run `conclave verify CLUSTER`.",
+        remedy: now(Verify, "Run {}."),
         examples: [Self::NeverVerified { servers: vec!["db2".into(), "db3".into()] }],
         needs_operator: true,
     }
@@ -141,7 +143,7 @@ codes! {
         sentence: format!("{server} keeps its data from before a copy, with {}; `{removal}` on its host deletes it", crate::model::size(*bytes)),
         cause: "A rebuild has put a copy in place of the server's data. The old data may hold the only copy of rows that were \
             written without the binary log. The managers never delete it, and the next copy needs room beside it.",
-        remedy: "Delete the old data once you are sure that you need none of its rows.",
+        remedy: chosen(Shell(removal.clone()), "Delete the old data once you are sure that you need none of its rows."),
         examples: [Self::OldData { server: "db1".into(), bytes: 27_000_000_000, removal: "rm -r /var/lib/mysql.extra/data-20270109-031500".into() }],
         needs_operator: true,
     }
@@ -152,7 +154,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} keeps a copy on which mysqld did not start, with {}; `{removal}` on its host deletes it", crate::model::size(*bytes)),
         cause: "The managers have put the server's old data back. They make no further copy while this one exists.",
-        remedy: "Find the cause in the error log of SERVER, and remove it. Then delete the copy.",
+        remedy: now(Repair, "Find the cause in the error log of SERVER, and remove it.").or(Shell(removal.clone()), "Then delete the copy."),
         examples: [Self::FailedCopy { server: "db1".into(), bytes: 27_000_000_000, removal: "rm -r /var/lib/mysql.extra/data-20270109-031500".into() }],
         needs_operator: true,
     }
@@ -163,7 +165,7 @@ codes! {
         server: None,
         sentence: format!("unattended-upgrades may stop mysqld on {} at any time", names(servers)),
         cause: "An update of the package on the primary causes a failover. An update of the last acker stops all writes.",
-        remedy: "Run `conclave cluster harden CLUSTER --apply`. It keeps the database packages out of the automatic updates.",
+        remedy: now(Harden, "Run {}. It keeps the database packages out of the automatic updates."),
         examples: [Self::AutomaticUpdates { servers: vec!["db1".into(), "db2".into()] }],
         needs_operator: true,
     }
@@ -198,8 +200,7 @@ codes! {
         sentence: format!("conclave verify has found other definitions on {} than on the primary: {objects}", names(servers)),
         cause: "An account, an index, a routine or a column differs. That does not count against the server. After a failover, \
             the applications meet the new primary's definitions. A copy gives a server the definitions of its donor.",
-        remedy: "`conclave verify CLUSTER --show` lists the differences. If one is not intended, repair it and run \
-            `conclave verify CLUSTER`.",
+        remedy: now(Look("verify CLUSTER --show"), "{} lists the differences.").or(Verify, "If one is not intended, repair it and run {}."),
         examples: [Self::DefinitionsDiffer { servers: vec!["db2".into(), "db3".into()], objects: "the accounts".into() }],
     }
 }

@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
-use crate::model::{Blockage, Blocker, PublisherFault, ServerName, WitnessFaultKind};
+use crate::model::{
+    Blockage, Blocker, Discard, PublisherFault, ServerName, WitnessFaultKind,
+    advice::{Action::*, Failover as Options, Goal, chosen, now},
+};
 
 codes! {
     /// A fault of a cluster. [`crate::decide::rules::status::problem`] finds them.
@@ -33,7 +36,7 @@ codes! {
              no replica is receiving from it"
         ),
         cause: "The primary's mysqld or its host has failed.",
-        remedy: "If no failover starts, run `conclave explain CLUSTER` to see the reason.",
+        remedy: chosen(Look("explain CLUSTER"), "If no failover starts, run {} to see the reason."),
         examples: [Self::PrimaryDown { primary: "db1".into() }],
         is_critical: true,
     }
@@ -50,7 +53,7 @@ codes! {
         ),
         cause: "The network between the managers and the primary has failed. The network between the \
             servers still works.",
-        remedy: "Repair the network between the managers and SERVER.",
+        remedy: now(RepairNetwork, "Repair the network between the managers and SERVER."),
         examples: [Self::PrimaryUnreachable { primary: "db1".into(), by: vec!["db2".into()] }],
         is_critical: true,
     }
@@ -62,8 +65,7 @@ codes! {
         sentence: format!("{down} of {voters} managers cannot reach primary {primary}"),
         cause: "Pings from some managers fail or time out. They have not failed for a majority of \
             the managers for long enough to start a failover.",
-        remedy: "Check the network between SERVER and the managers that do not vote up in `conclave \
-            status CLUSTER`.",
+        remedy: now(RepairNetwork, "Check the network between SERVER and the managers that do not vote up."),
         examples: [Self::PrimaryDoubtful { primary: "db1".into(), down: 1, voters: 3 }],
     }
 
@@ -73,8 +75,8 @@ codes! {
         server: Some(primary),
         sentence: format!("primary {primary} has restarted and is still read-only"),
         cause: "mysqld crashed or was restarted, and it started read-only as configured.",
-        remedy: "The managers make SERVER writable or fail over, as primary_restarted in [policy] \
-            says. If neither happens, run `conclave explain CLUSTER`.",
+        remedy: now(Wait(Goal::Open), "The managers make SERVER writable or fail over, as primary_restarted in [policy] says.")
+            .or(Look("explain CLUSTER"), "If neither happens, run {}."),
         examples: [Self::PrimaryRestarted { primary: "db1".into() }],
         is_critical: true,
     }
@@ -85,8 +87,8 @@ codes! {
         server: Some(primary),
         sentence: format!("primary {primary} was set to read-only or to offline_mode while it was running"),
         cause: "An operator or a tool set read_only or offline_mode on the primary.",
-        remedy: "If this is a mistake, run `SET GLOBAL read_only = OFF` on SERVER. If offline_mode is on, run \
-            `SET GLOBAL offline_mode = OFF` too.",
+        remedy: chosen(Sql("SET GLOBAL read_only = OFF".into()), "If this is a mistake, run {} on SERVER.")
+            .or(Sql("SET GLOBAL offline_mode = OFF".into()), "If offline_mode is on, run {} too."),
         examples: [Self::PrimaryReadOnly { primary: "db1".into() }],
         is_critical: true,
     }
@@ -102,9 +104,8 @@ codes! {
         ),
         cause: "The managers reach the primary, but the guard on its host cannot reach the managers. \
             Typical causes are a one-way firewall rule or an expired certificate.",
-        remedy: "Read the log of `conclave guard` on the host of SERVER, and check the firewall and \
-            the guard's certificate. SERVER becomes writable again when the guard reaches the \
-            managers.",
+        remedy: "Read the guard's log on the host of SERVER, and check the firewall and the guard's certificate. SERVER becomes \
+            writable again when the guard reaches the managers.",
         examples: [Self::GuardCutOff { primary: "db1".into() }],
         is_critical: true,
     }
@@ -115,8 +116,8 @@ codes! {
         server: Some(other),
         sentence: format!("{other} is writable, although {primary} is the primary"),
         cause: "A former primary started writable, or an operator or a tool made a replica writable.",
-        remedy: "The managers make SERVER read-only. If they do not, run `SET GLOBAL read_only = ON` \
-            on it. Then check it for errant transactions.",
+        remedy: now(Wait(Goal::Close), "The managers make SERVER read-only.")
+            .or(Sql("SET GLOBAL read_only = ON".into()), "If they do not, run {} on it. Then check it for errant transactions."),
         examples: [Self::TwoWritable { primary: "db1".into(), other: "db2".into() }],
         is_critical: true,
     }
@@ -136,10 +137,9 @@ codes! {
             commits wait. last_acker in [policy] sets the reaction after last_acker_ms. \
             \"failover\" replaces the primary. \"lower\" lets commits continue without these \
             replicas, and a failover can then lose writes.",
-        remedy: "Start or repair a replica that has acker = true, and the commits continue. If the \
-            replicas run but cannot reach SERVER, run `conclave failover CLUSTER`. If no replica can be \
-            repaired in time, set last_acker = \"lower\" and last_acker_ms = 1000 in [policy]; a \
-            failover can then lose writes.",
+        remedy: now(Repair, "Start or repair a replica that has acker = true, and the commits continue.")
+            .last(Repair, "If no replica can be repaired in time, set last_acker = \"lower\" and last_acker_ms = 1000 in [policy]; a \
+                failover can then lose writes."),
         examples: [Self::LastAckerLost { primary: "db1".into(), waiting: 12 }],
         is_critical: true,
     }
@@ -157,8 +157,8 @@ codes! {
             acknowledged it. MySQL does not send that transaction again. The next commit would \
             release the waiting sessions, but all clients are waiting. The managers' own \
             transaction waits for the usual acknowledgements, so no guarantee is weakened.",
-        remedy: "The managers commit a transaction of their own, which releases the sessions. No command is needed. If \
-            that fails for 30 s, status names the next step.",
+        remedy: now(Wait(Goal::Release), "The managers commit a transaction of their own, which releases the sessions. No command is \
+            needed. If that fails for 30 s, status names the next step."),
         examples: [Self::AcksLost { primary: "db1".into(), waiting: 12 }],
         is_critical: true,
     }
@@ -217,8 +217,7 @@ codes! {
         sentence: format!("the managers cannot monitor {server}: {why}"),
         cause: "mysqld is not running, the network has failed, or the server refuses the managers' \
             login.",
-        remedy: "Start mysqld on SERVER, or check the network and the managers' MySQL account and \
-            password.",
+        remedy: now(StartMysqld, "Start mysqld on SERVER, or check the network and the managers' MySQL account and password."),
         examples: [Self::ServerUnreachable { server: "db2".into(), why: "connection refused".into() }],
     }
 
@@ -232,8 +231,7 @@ codes! {
         ),
         cause: "The leading manager has no SSH session to the host. sshd does not answer, the host \
             key is unknown, or the login is refused.",
-        remedy: "Check sshd on the host of SERVER. Check key_file and known_hosts under [ssh] in each \
-            manager's secrets file. Test with `conclave check ssh CLUSTER`.",
+        remedy: "Check sshd on the host of SERVER. Check key_file and known_hosts under [ssh] in each manager's secrets file.",
         examples: [Self::HostUnreachable { server: "db1".into(), why: "SSH to it timed out".into() }],
     }
 
@@ -245,8 +243,8 @@ codes! {
         cause: "A failover replaced this server. It stays out of replication until the managers have \
             verified that the new primary has all its transactions. With rejoin = true in \
             [policy], it then rejoins automatically.",
-        remedy: "Run `conclave rejoin CLUSTER SERVER`. If its mysqld is stopped and it has no service \
-            setting, start mysqld first.",
+        remedy: now(Rejoin(Discard::Nothing), "Run {}.")
+            .or(StartMysqld, "If its mysqld is stopped and it has no service setting, start mysqld first."),
         examples: [Self::Former { server: "db1".into() }],
     }
 
@@ -259,10 +257,10 @@ codes! {
         ),
         cause: "A client wrote directly to this server. Or it is a former primary with transactions \
             that did not reach the new primary.",
-        remedy: "`conclave errant CLUSTER` shows their statements. If they are harmless, run \
-            `conclave errant CLUSTER --inject-empty --yes`. Otherwise save those that you need, and \
-            rebuild SERVER from the primary. \
-            `conclave rejoin CLUSTER SERVER --dry-run` shows whether Conclave can do it.",
+        remedy: now(Look("errant CLUSTER"), "{} shows their statements.")
+            .or(InjectEmpty, "If they are harmless, run {}.")
+            .or(Look("rejoin CLUSTER SERVER --dry-run"), "Otherwise save those that you need, and rebuild SERVER from the primary. \
+                {} shows whether Conclave can do it."),
         examples: [Self::Errant { server: "db2".into(), gtids: "UUID:7-9".into() }],
     }
 
@@ -276,8 +274,7 @@ codes! {
         ),
         cause: "The server was rebuilt and has a new server_uuid, or its address now leads to \
             another server.",
-        remedy: "Correct the address of SERVER. If SERVER was restored or rebuilt, run \
-            `conclave server accept CLUSTER SERVER`.",
+        remedy: now(Repair, "Correct the address of SERVER.").or(Accept, "If SERVER was restored or rebuilt, run {}."),
         examples: [Self::WrongIdentity {
             server: "db2".into(),
             wanted: "UUID-A".into(),
@@ -293,8 +290,8 @@ codes! {
         sentence: format!("{server} and {other} are one and the same server: {uuid}"),
         cause: "Two names in the cluster configuration lead to one server, or a data directory was \
             copied together with its auto.cnf.",
-        remedy: "Correct the address of SERVER. If its data directory is a copy, stop mysqld, delete \
-            auto.cnf in that directory and start mysqld again.",
+        remedy: now(Repair, "Correct the address of SERVER.")
+            .or(RestartMysqld, "If its data directory is a copy, stop mysqld, delete auto.cnf in that directory and start mysqld again."),
         examples: [Self::SameServer { server: "db4".into(), other: "db2".into(), uuid: "UUID-A".into() }],
     }
 
@@ -305,8 +302,8 @@ codes! {
         sentence: format!("{server} does not meet a requirement for failover: {what}"),
         cause: "A setting, a table, an account or a systemd unit is not as a failover needs it, or the \
             managers cannot check it.",
-        remedy: "Run `conclave cluster harden CLUSTER --apply`. It lists the changes that you must make on SERVER yourself. \
-            Without --apply it only shows the statements.",
+        remedy: now(Harden, "Run {}. It lists the changes that you must make on SERVER yourself. Without --apply it only shows the \
+            statements."),
         examples: [Self::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() }],
     }
 
@@ -334,7 +331,7 @@ codes! {
         ),
         cause: "The server replicates by file and position, but the mode or the other servers use \
             GTIDs. Quorum mode requires GTIDs.",
-        remedy: "On MySQL 8.0.26 and newer, run `conclave cluster harden CLUSTER --apply --gtids`. On \
+        remedy: now(HardenGtids, "On MySQL 8.0.26 and newer, run {}.").or(Repair, "On \
             older releases from 5.7.6 on, enable GTIDs by hand. Finish each step on all servers before \
             the next. (1) `SET GLOBAL enforce_gtid_consistency = WARN`, then run your usual \
             workload until the error logs show no GTID warnings. (2) `SET GLOBAL \
@@ -346,7 +343,7 @@ codes! {
             (before 8.0.23: `STOP SLAVE; CHANGE MASTER TO MASTER_AUTO_POSITION = 1; START \
             SLAVE`). (8) Add gtid_mode = ON and enforce_gtid_consistency = ON to my.cnf. On \
             MySQL 5.6, add both settings, log_bin and log_slave_updates to my.cnf, and restart \
-            all servers together.",
+            all servers together."),
         examples: [Self::NoGtids { server: "db2".into() }],
     }
 
@@ -363,8 +360,8 @@ codes! {
         sentence: format!("VIP {vip} is not on the right server: {why}"),
         cause: "The VIP answers from the wrong server, or from no server. For the writer VIP, \
             the second such probe in a row is critical.",
-        remedy: "The managers move the VIP. If they do not, run `conclave check ssh CLUSTER`. If the \
-            right host has the address, check the routes and firewalls for it.",
+        remedy: now(Wait(Goal::MoveVip), "The managers move the VIP.")
+            .or(Repair, "If they do not, check their SSH logins. If the right host has the address, check the routes and firewalls for it."),
         examples: [Self::VipMisplaced {
             vip: "198.51.100.100".into(),
             why: "no server answers there".into(),
@@ -382,9 +379,9 @@ codes! {
              action: {who}"
         ),
         cause: OTHER_MANAGER,
-        remedy: "Stop the other manager (for MHA, run masterha_stop). If another group manages the \
-            cluster, run `conclave cluster remove CLUSTER` in this group. If that group no \
-            longer exists, run `conclave cluster take-over CLUSTER`.",
+        remedy: now(Repair, "Stop the other manager (for MHA, run masterha_stop).")
+            .or(RemoveCluster, "If another group manages the cluster, run {} in this group.")
+            .or(TakeOver, "If that group no longer exists, run {}."),
         examples: [Self::OtherManager {
             primary: "db1".into(),
             who: "mha@10.0.0.5:41022, connection 17".into(),
@@ -447,9 +444,9 @@ codes! {
         cause: "A step that clients wait for has failed twice, or has made no progress for two \
             seconds. The managers promote another server if one can take writes safely, and \
             otherwise keep trying this step.",
-        remedy: "Remove the cause on SERVER, and the failover continues. To promote another replica \
-            instead, run `conclave failover CLUSTER` with --to and its name. To end the attempt, run \
-            `conclave abandon CLUSTER`.",
+        remedy: now(Repair, "Remove the cause on SERVER, and the failover continues.")
+            .or(Failover(Options::PLAIN), "To promote another replica instead, run {} with --to and its name.")
+            .or(Abandon, "To end the attempt, run {}."),
         examples: [Self::AttemptStuck {
             server: "db2".into(),
             step: "apply".into(),
@@ -499,8 +496,7 @@ codes! {
         sentence: format!("the scheduled events of the former primary do not run on {primary}: {why}"),
         cause: "Replication disables scheduled events on replicas. The managers enable the primary's \
             events on its successor, and that step has not succeeded yet.",
-        remedy: "Remove the cause, and the managers try again. You can also run `ALTER EVENT ... \
-            ENABLE` on SERVER.",
+        remedy: "Remove the cause, and the managers try again. You can also enable the events on SERVER with ALTER EVENT.",
         examples: [Self::EventsNotMoved { primary: "db1".into(), why: "error 1227 (Access denied)".into() }],
     }
 
@@ -523,8 +519,9 @@ codes! {
         cause: "With innodb_flush_log_at_trx_commit = 0, a crash can lose commits that the binary log has. With the value 2, a \
             power loss can. A failover sets 2 while its candidate applies a large backlog. Such a server takes no readers, is no \
             donor, and is promoted only if no other server can be.",
-        remedy: "Run `conclave verify CLUSTER`. If the rows differ, run `conclave rejoin CLUSTER SERVER --discard-all`. If you have \
-            checked its rows yourself, run `conclave server accept CLUSTER SERVER`.",
+        remedy: now(Verify, "Run {}.")
+            .or(Rejoin(Discard::All), "If the rows differ, run {}.")
+            .or(Accept, "If you have checked its rows yourself, run {}."),
         examples: [Self::RowsMayBeLost { server: "db2".into() }],
     }
 
@@ -558,12 +555,15 @@ codes! {
             purged. A replica with errant transactions can then be promoted on request. One with filters \
             can only be drained, which gives the transactions up.",
         remedy: if *is_filtered {
-            "Bring back the primary's host. If it is permanently lost, give these transactions up with `conclave drain \
-             CLUSTER SERVER` and `conclave failover CLUSTER --old-primary-is-dead --accept-loss`."
-        } else {
-            "Promote it with `conclave failover CLUSTER --to SERVER`. If it has errant transactions, its replicas \
-             will replay them; `conclave errant CLUSTER --server SERVER` shows them."
-        },
+            now(BringHostBack, "Bring back the primary's host.")
+                .last(Drain, "If it is permanently lost, give these transactions up with {} and")
+                .last(Failover(Options::AT_A_LOSS), "{}.")
+            } else {
+            now(Promote(Options::PLAIN), "Promote it with {}.").or(
+                Look("errant CLUSTER --server SERVER"),
+                "If it has errant transactions, its replicas will replay them; {} shows them.",
+            )
+            },
         examples: [Self::SoleHolder { server: "db3".into(), candidate: "db2".into(), is_filtered: false }],
         is_critical: true,
     }
@@ -576,19 +576,19 @@ codes! {
         cause: "A witness counts once it holds a copy of the primary's binlog and acknowledges commits. The managers \
             admit a new or wiped witness by themselves. Without a second witness, a failover may be refused.",
         remedy: match fault {
-            None => "Start `conclave-witness` on the host of SERVER, and check that the managers reach its port.",
-            Some(WitnessFaultKind::Network) => "Let the host of SERVER connect to the primary, and to the other witnesses.",
-            Some(WitnessFaultKind::Login) => "Run `conclave cluster harden CLUSTER --apply`, which creates a missing \
-                account. Unlock the account on the primary if it is locked.",
-            Some(WitnessFaultKind::Damage) => "Check the disk of SERVER, and the owner of the witness's files. While the \
-                primary runs and the cluster is not paused, the managers give SERVER a new copy. It keeps the old binlog files.",
-            Some(WitnessFaultKind::Disk) => "Free space on the disk of SERVER, or lower `witness_limit_mb`. To replace \
-                the disk, start the witness with an empty directory.",
-            Some(WitnessFaultKind::Refused) => "If the primary lacks transactions of SERVER, save the witness's files, and \
-                then start it with an empty directory. Otherwise the managers give it a new copy.",
-            Some(WitnessFaultKind::Crowded) => "End idle sessions on the primary, or raise max_connections. While commits \
-                wait for SERVER, the managers raise it for a moment.",
-            Some(WitnessFaultKind::Source) => "Correct the named cause. The witness tries again every second.",
+            None => now(Repair, "Start conclave-witness on the host of SERVER, and check that the managers reach its port."),
+            Some(WitnessFaultKind::Network) => now(RepairNetwork, "Let the host of SERVER connect to the primary, and to the other witnesses."),
+            Some(WitnessFaultKind::Login) => now(Harden, "Run {}, which creates a missing account. Unlock the account on the primary \
+                if it is locked."),
+            Some(WitnessFaultKind::Damage) => now(Repair, "Check the disk of SERVER, and the owner of the witness's files. While the \
+                primary runs and the cluster is not paused, the managers give SERVER a new copy. It keeps the old binlog files."),
+            Some(WitnessFaultKind::Disk) => now(Repair, "Free space on the disk of SERVER, or lower `witness_limit_mb`. To replace \
+                the disk, start the witness with an empty directory."),
+            Some(WitnessFaultKind::Refused) => now(Repair, "If the primary lacks transactions of SERVER, save the witness's files, and \
+                then start it with an empty directory. Otherwise the managers give it a new copy."),
+            Some(WitnessFaultKind::Crowded) => now(Repair, "End idle sessions on the primary, or raise max_connections. While commits \
+                wait for SERVER, the managers raise it for a moment."),
+            Some(WitnessFaultKind::Source) => now(Repair, "Correct the named cause. The witness tries again every second."),
         },
         examples: [Self::WitnessDown { witness: "w2".into(), why: "it does not answer".into(), fault: None }],
     }
@@ -662,8 +662,8 @@ codes! {
         sentence: format!("the new primary {primary} is still read-only: {why}"),
         cause: "The failover made no progress, and has ended. The managers now repair the replicas and the witnesses, and \
             keep trying to make this server writable.",
-        remedy: "Remove the cause, and do not switch read_only off by hand. To fail over to another server, stop mysqld on \
-            SERVER.",
+        remedy: now(Repair, "Remove the cause, and do not switch read_only off by hand.")
+            .or(StopMysqld, "To fail over to another server, stop mysqld on SERVER."),
         examples: [Self::PromotionUnfinished { primary: "db2".into(), why: "error 1105: Unknown error".into() }],
         is_critical: true,
     }
@@ -698,11 +698,11 @@ codes! {
         sentence: format!("{server} has errant transactions, which the primary does not have: {gtids}"),
         cause: "These transactions did not reach the new primary.",
         remedy: if *is_proved {
-            "No client saw them as committed. Run `conclave rejoin CLUSTER SERVER --discard-proved`."
-        } else {
-            "Clients may have seen them as committed, and `conclave errant CLUSTER` shows their statements. Apply those that \
-            you need to the primary, and then run `conclave rejoin CLUSTER SERVER --discard-all`."
-        },
+            now(Rejoin(Discard::Proved), "No client saw them as committed. Run {}.")
+            } else {
+            now(Look("errant CLUSTER"), "Clients may have seen them as committed, and {} shows their statements.")
+                .and(Rejoin(Discard::All), "Apply those that you need to the primary, and then run {}.")
+            },
         examples: None::<Self>,
     }
 
@@ -713,10 +713,10 @@ codes! {
         sentence: format!("the managers cannot take {server} back: {why}"),
         cause: "A step of the rejoin fails repeatedly, or a rewind or a rebuild is not proved safe yet.",
         remedy: match way {
-            crate::model::rewind::WayOut::DiscardAll => "Back SERVER up, then run `conclave rejoin CLUSTER SERVER --discard-all`.",
-            crate::model::rewind::WayOut::Cause => "Remove that cause, and the managers go on. If SERVER is beyond repair, run \
-                `conclave server remove CLUSTER SERVER`.",
-        },
+            crate::model::rewind::WayOut::DiscardAll => now(Rejoin(Discard::All), "Back SERVER up, then run {}."),
+            crate::model::rewind::WayOut::Cause => now(Repair, "Remove that cause, and the managers go on.")
+                .or(RemoveServer, "If SERVER is beyond repair, run {}."),
+            },
         examples: [Self::Unhealed {
             server: "db1".into(),
             why: "db4 does not answer, and may have some of the transactions to be discarded".into(),
@@ -731,7 +731,7 @@ codes! {
         sentence: format!("{server} cannot be promoted until its mysqld has restarted with its new identity"),
         cause: "Before a rebuild discards a server's own GTIDs, the managers write a new server_uuid to its auto.cnf, or on MariaDB a new server_id to an option file. The rebuild \
             was cancelled, or the rebuild hook has not restarted mysqld with that file.",
-        remedy: "Restart mysqld on SERVER.",
+        remedy: now(RestartMysqld, "Restart mysqld on SERVER."),
         examples: [Self::AwaitsRestart { server: "db1".into() }],
     }
 
@@ -742,7 +742,7 @@ codes! {
         sentence: format!("{server} cannot follow the primary: {why}"),
         cause: "The server has been away for longer than the binary logs are kept. Or its rows differ from the primary's, or its \
             data is damaged.",
-        remedy: "`conclave rejoin CLUSTER SERVER --discard-all` replaces its data with a copy of a healthy server.",
+        remedy: now(Rejoin(Discard::All), "{} replaces its data with a copy of a healthy server."),
         examples: [Self::CannotFollow { server: "db3".into(), why: "its applier has failed".into() }],
     }
 
@@ -752,8 +752,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} has not rejoined the cluster since the primary changed"),
         cause: "A failover replaced this server.",
-        remedy: "Run `conclave rejoin CLUSTER SERVER`. It rewinds and starts mysqld. A start by hand \
-            may cost a copy of the whole database.",
+        remedy: now(Rejoin(Discard::Nothing), "Run {}. It rewinds and starts mysqld. A start by hand may cost a copy of the whole database."),
         examples: None::<Self>,
     }
 
@@ -763,7 +762,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} stays down, because its unit was stopped while it was the primary"),
         cause: "The managers start no mysqld that an operator has stopped.",
-        remedy: "When your work on SERVER is done, run `conclave rejoin CLUSTER SERVER`. It starts mysqld.",
+        remedy: now(Rejoin(Discard::Nothing), "When your work on SERVER is done, run {}. It starts mysqld."),
         examples: None::<Self>,
     }
 
@@ -774,7 +773,7 @@ codes! {
         sentence: format!("{server} is set aside: {}", seen.sentence()),
         cause: "Only a person makes such a change. The managers treat the server as drained, until it replicates from its \
             source again. If commits need its acknowledgements and it has super_read_only on, they connect it again.",
-        remedy: "When your work on SERVER is done, run `conclave undrain CLUSTER SERVER`.",
+        remedy: now(Undrain, "When your work on SERVER is done, run {}."),
         examples: [Self::SetAside { server: "db2".into(), seen: crate::model::Interference::ChannelRemoved }],
     }
 
@@ -789,9 +788,9 @@ codes! {
         cause: "A person or another tool has promoted this server. The managers change no server meanwhile. They adopt the \
             new primary once the other servers replicate from it, if it has all transactions of the old one.",
         remedy: match obstacle {
-            None => "The managers adopt SERVER as the primary. No command is needed.",
-            Some(_) => "If SERVER is the right primary, run `conclave cluster adopt CLUSTER`. Otherwise make SERVER read-only.",
-        },
+            None => now(Wait(Goal::Repair), "The managers adopt SERVER as the primary. No command is needed."),
+            Some(_) => chosen(Adopt, "If SERVER is the right primary, run {}.").or(Repair, "Otherwise make SERVER read-only."),
+            },
         examples: [Self::MovedByHand {
             server: "db2".into(),
             recorded: "db1".into(),
@@ -810,7 +809,7 @@ codes! {
         cause: "A dump with mysqldump's default options does that; --set-gtid-purged=OFF avoids it. The primary refuses the \
             replica's next connection. If commits then wait, the managers let the replica skip these transactions. The \
             problem is critical while only the primary has the data.",
-        remedy: "Run `conclave rejoin CLUSTER SERVER --discard-all`, which copies the data to SERVER.",
+        remedy: now(Rejoin(Discard::All), "Run {}, which copies the data to SERVER."),
         examples: [Self::UnloggedImport { server: "db2".into(), primary: "db1".into(), is_last_copy: true }],
         is_critical: *is_last_copy,
     }
@@ -821,8 +820,8 @@ codes! {
         server: Some(primary),
         sentence: format!("the GTID history of primary {primary} was reset, so its replicas cannot follow it"),
         cause: "RESET BINARY LOGS AND GTIDS (RESET MASTER) has run on the primary. It numbers its transactions from 1 again.",
-        remedy: "Stop mysqld on SERVER, and the managers fail over to a replica. Commits from the moment of the reset on may \
-            exist only on SERVER, although their clients got OK. So back SERVER up before the rebuild that status will name.",
+        remedy: now(StopMysqld, "Stop mysqld on SERVER, and the managers fail over to a replica. Commits from the moment of the reset on \
+            may exist only on SERVER, although their clients got OK. So back SERVER up before the rebuild that status will name."),
         examples: [Self::HistoryReset { primary: "db1".into() }],
         is_critical: true,
     }
@@ -833,8 +832,8 @@ codes! {
         server: None,
         sentence: format!("this group was replaced, and takes no action: {who}"),
         cause: OTHER_MANAGER,
-        remedy: "Stop this group: run `systemctl disable --now conclave` on the host of each of its managers. Change no \
-            MySQL server.",
+        remedy: now(Shell("systemctl disable --now conclave".into()), "Stop this group: run {} on the host of each of its managers. \
+            Change no MySQL server."),
         examples: None::<Self>,
         is_critical: true,
     }
@@ -855,15 +854,20 @@ codes! {
             The comparison cannot tell which server is right. A replica with other rows is promoted last, is no donor, and \
             gets no readers.",
         remedy: match doubted {
-            Some(it) if it == server => "Another server may have rows that SERVER lacks. `conclave verify CLUSTER` lists them. Repair \
-                SERVER from that server or from a backup. If SERVER is right, run `conclave server accept CLUSTER SERVER`.",
-            Some(_) => "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first. \
-                Once the primary is right, `conclave server accept` ends the doubt about it.",
-            None if *is_agreed => "`conclave verify CLUSTER --show` lists the differences. Suspect a change on the primary without \
-                the binlog, or replicas from the same faulty backup. Repair the wrong side, and run `conclave verify CLUSTER`.",
-            None => "`conclave verify CLUSTER --show` lists the differences. If the primary is right, run `conclave rejoin \
-                CLUSTER SERVER --discard-all`, which replaces the data of SERVER. After a repair by hand, run `conclave verify CLUSTER`.",
-        },
+            Some(it) if it == server => now(Verify, "Another server may have rows that SERVER lacks. {} lists them.")
+                .and(Repair, "Repair SERVER from that server or from a backup.")
+                .or(Accept, "If SERVER is right, run {}."),
+            Some(it) => now(Repair, "SERVER may hold the only copy of rows that the primary lacks. Back up SERVER, and repair the primary first.")
+                .on(server)
+                .or(Accept, "Once the primary is right, {} ends the doubt about it.")
+                .on(it),
+            None if *is_agreed => now(Look("verify CLUSTER --show"), "{} lists the differences.")
+                .or(Verify, "Suspect a change on the primary without the binlog, or replicas from the same faulty backup. Repair the \
+                    wrong side, and run {}."),
+            None => now(Look("verify CLUSTER --show"), "{} lists the differences.")
+                .or(Rejoin(Discard::All), "If the primary is right, run {}, which replaces the data of SERVER.")
+                .or(Verify, "After a repair by hand, run {}."),
+            },
         examples: [Self::RowsDiffer { server: "db2".into(), objects: "shop.orders".into(), doubted: None, is_agreed: false }],
     }
 
@@ -873,8 +877,8 @@ codes! {
         server: Some(server),
         sentence: format!("the primary is read-only, and {replica} replicates from {server}, which does not answer the managers"),
         cause: "A person may have promoted that server. The managers change no server until they can tell.",
-        remedy: "Restore the managers' connection to SERVER. If SERVER takes no writes, you can instead run `STOP REPLICA` on \
-            each server that replicates from it.",
+        remedy: now(RepairNetwork, "Restore the managers' connection to SERVER.")
+            .or(Sql("STOP REPLICA".into()), "If SERVER takes no writes, you can instead run {} on each server that replicates from it."),
         examples: [Self::SourceUnreached { server: "db2".into(), replica: "db3".into() }],
         is_critical: true,
     }

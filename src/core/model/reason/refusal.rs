@@ -3,7 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::codes::{OTHER_MANAGER, codes, names, read_lock, verb};
-use crate::model::{Blocker, Epoch, Micros, ServerName};
+use crate::model::{
+    Blocker, Epoch, Micros, ServerName,
+    advice::{Action::*, Advice, Failover as Options, Goal, chosen, now},
+};
 
 codes! {
     /// Why no attempt is opened. The gate lists every reason that applies.
@@ -18,7 +21,7 @@ codes! {
         sentence: format!("automatic failover was paused by {by}"),
         cause: "An operator ran `conclave pause`. The managers keep monitoring the cluster. They do \
             not fail over, and they do not make a restarted primary writable.",
-        remedy: "Run `conclave resume CLUSTER`.",
+        remedy: now(Resume, "Run {}."),
         examples: [Self::Paused { by: "alice (index rebuild)".into() }],
     }
 
@@ -29,8 +32,8 @@ codes! {
         sentence: "automatic failover is switched off by automatic = false in [policy]".into(),
         cause: "The cluster configuration leaves failovers to operators. The managers only monitor \
             and report.",
-        remedy: "If the primary is down, run `conclave failover CLUSTER`. For automatic failover, \
-            set automatic = true in [policy].",
+        remedy: chosen(Failover(Options::PLAIN), "If the primary is down, run {}.")
+            .or(Repair, "For automatic failover, set automatic = true in [policy]."),
         examples: [Self::NotAutomatic],
     }
 
@@ -40,8 +43,7 @@ codes! {
         server: None,
         sentence: format!("another failover or switchover is still running (epoch {epoch})"),
         cause: "A cluster runs one failover or switchover at a time.",
-        remedy: "Wait for it to end. `conclave status CLUSTER` shows its steps. If it cannot succeed, run \
-            `conclave abandon CLUSTER`.",
+        remedy: now(Wait(Goal::Failover), "Wait for it to end. Status shows its steps.").or(Abandon, "If it cannot succeed, run {}."),
         examples: [Self::AttemptOpen { epoch: Epoch(7) }],
     }
 
@@ -57,9 +59,9 @@ codes! {
         cause: "A second failure soon after a failover often has a cause that another failover does \
             not fix. last_failover_minutes in [policy] sets the interval. Time in which no \
             manager runs does not count.",
-        remedy: "Wait. If the primary is down, run `conclave failover CLUSTER \
-            --ignore-last-failover`. If the cluster is healthy again, run \
-            `conclave cluster end-interval CLUSTER`.",
+        remedy: now(Wait(Goal::EndInterval), "Wait.")
+            .or(Failover(Options { ignores_interval: true, ..Options::PLAIN }), "If the primary is down, run {}.")
+            .or(EndInterval, "If the cluster is healthy again, run {}."),
         examples: [Self::LastFailoverInterval { left_s: 25_200, minutes: 480 }],
     }
 
@@ -74,7 +76,7 @@ codes! {
         },
         cause: "After a failover is undone, the managers wait for retry_pause_ms so that a \
             short-lived fault can clear.",
-        remedy: "",
+        remedy: now(Wait(Goal::Check), "Wait. This clears within seconds."),
         examples: [Self::RetryPause { left_ms: 2400 }],
     }
 
@@ -89,8 +91,7 @@ codes! {
         cause: "Each manager pings the primary and votes. A failover needs a majority of all \
             managers to vote down. A manager that is stopped, silent or unsure counts against \
             the failover.",
-        remedy: "No action is needed if the primary is healthy. Otherwise check each manager's \
-            vote in `conclave status CLUSTER`.",
+        remedy: chosen(Repair, "No action is needed if the primary is healthy. Otherwise check each manager's vote in status."),
         examples: [Self::NotDown { down: 1, needed: 2, voters: 3 }],
     }
 
@@ -103,7 +104,7 @@ codes! {
         ),
         cause: "Every failover needs a majority of all managers. If one more manager fails, no \
             majority is left.",
-        remedy: "Start the missing managers. `conclave status` lists them.",
+        remedy: "Start the missing managers. Status lists them.",
         examples: [Self::NoMajority { left: 1, needed: 2, voters: 3 }],
     }
 
@@ -118,7 +119,7 @@ codes! {
         ),
         cause: "A replica still receives heartbeats or transactions from the primary. The primary is \
             therefore running, and only the managers have lost their connection to it.",
-        remedy: "Repair the network between the managers and the primary.",
+        remedy: now(RepairNetwork, "Repair the network between the managers and the primary."),
         examples: [Self::StillHeard { by: vec!["db2".into()] }],
     }
 
@@ -181,8 +182,8 @@ codes! {
             kills its mysqld over SSH. A manager that can still connect makes it read-only, also \
             for its next start (MySQL 8.0 and newer). The lease of `conclave guard` on its host \
             expires. An operator asserts that it is down.",
-        remedy: "Make one of these fencing methods work for SERVER. If you are certain that \
-            SERVER is down, run `conclave failover CLUSTER --old-primary-is-dead`.",
+        remedy: now(Repair, "Make one of these fencing methods work for SERVER.")
+            .or(Failover(Options { asserts_death: true, ..Options::PLAIN }), "If you are certain that SERVER is down, run {}."),
         examples: [Self::NoFence { server: "db1".into(), why: "SSH timed out".into() }],
     }
 
@@ -197,7 +198,7 @@ codes! {
         },
         cause: "Every replica is ruled out. Typical reasons are promotion = \"never\", no \
             connection, errant transactions, a stopped applier or a wrong setting.",
-        remedy: "Repair a replica. `conclave explain CLUSTER` lists the reasons against each one.",
+        remedy: "Repair a replica. The message lists the reasons against each one.",
         examples: [Self::NoCandidate { against: vec!["db2: promotion = never".into()] }],
     }
 
@@ -226,8 +227,7 @@ codes! {
         cause: "As in MHA, a replica that is down or has a broken applier blocks a failover. \
             may_be_left_behind = true exempts one replica. needs_all_replicas = false exempts \
             all of them.",
-        remedy: "Repair SERVER, or continue without it: `conclave drain CLUSTER SERVER` (in an \
-            MHA configuration file, set ignore_fail=1).",
+        remedy: now(Repair, "Repair SERVER,").or(Drain, "or continue without it: {} (in an MHA configuration file, set ignore_fail=1)."),
         examples: [Self::ReplicaNeeded { server: "db3".into(), why: "connection refused".into() }],
     }
 
@@ -237,7 +237,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} cannot be promoted: {why}"),
         cause: "The server given with --to is not eligible for promotion.",
-        remedy: "Repair a replica. `conclave explain CLUSTER` lists the reasons against each one.",
+        remedy: now(Repair, "Repair a replica.").and(Look("explain CLUSTER"), "{} lists the reasons against each one."),
         examples: [Self::CandidateRefused { server: "db3".into(), why: "promotion = never".into() }],
     }
 
@@ -251,7 +251,7 @@ codes! {
         ),
         cause: "The process of the leading manager did not run for a while, for example because of \
             load, SIGSTOP or a paused virtual machine.",
-        remedy: "",
+        remedy: now(Wait(Goal::Check), "Wait. This clears within seconds."),
         examples: [Self::LeaderStalled { span: Micros(900_000) }],
         is_passing: true,
     }
@@ -263,8 +263,7 @@ codes! {
         sentence: format!("there is no primary to replace: {why}"),
         cause: "The managers accept a server as the primary when it is the only writable one and the \
             others replicate from it. They have not found such a server yet.",
-        remedy: "Make one server writable and the others its replicas. `conclave status CLUSTER` \
-            shows the state of each server.",
+        remedy: "Make one server writable and the others its replicas. Status shows the state of each server.",
         examples: [Self::NoPrimary { why: "none has been found yet".into() }],
     }
 
@@ -276,7 +275,7 @@ codes! {
             "primary {server} is running, and a failover replaces only a failed primary"
         ),
         cause: "The primary answers the managers, so clients may still be writing to it.",
-        remedy: "To replace a running primary, run `conclave switchover CLUSTER`.",
+        remedy: chosen(Switchover, "To replace a running primary, run {}."),
         examples: [Self::PrimaryAlive { server: "db1".into() }],
     }
 
@@ -287,7 +286,7 @@ codes! {
         sentence: format!("{server} does not meet a requirement of quorum mode: {what}"),
         cause: "Quorum mode prevents the loss of committed writes only if the servers have certain \
             settings. One of them is wrong.",
-        remedy: "Run `conclave cluster harden CLUSTER --apply`. It lists the changes that you must make on SERVER yourself.",
+        remedy: now(Harden, "Run {}. It lists the changes that you must make on SERVER yourself."),
         examples: [Self::Requirement { server: "db1".into(), what: "sync_binlog = 0".into() }],
     }
 
@@ -298,8 +297,7 @@ codes! {
         sentence: format!("a switchover needs a healthy primary: {server} {why}"),
         cause: "A switchover takes the last transactions from the running primary. That primary must \
             be writable, and a majority of the managers must reach it.",
-        remedy: "Check SERVER with `conclave status CLUSTER`. If it is down, run `conclave \
-            failover CLUSTER`.",
+        remedy: now(Look("status CLUSTER"), "Check SERVER with {}.").or(Failover(Options::PLAIN), "If it is down, run {}."),
         examples: [Self::PrimaryNotWell { server: "db1".into(), why: "is read-only".into() }],
     }
 
@@ -397,8 +395,8 @@ codes! {
         server: None,
         sentence: format!("a manager outside this group also monitors the primary: {who}"),
         cause: OTHER_MANAGER,
-        remedy: "Stop the other manager (for MHA, run masterha_stop). Conclave notices this \
-            within seconds. If the other manager was of a Conclave group, then run `conclave cluster take-over CLUSTER`.",
+        remedy: now(Repair, "Stop the other manager (for MHA, run masterha_stop). Conclave notices this within seconds.")
+            .or(TakeOver, "If the other manager was of a Conclave group, then run {}."),
         examples: [Self::OtherManager { who: "mha@10.0.0.5:41022, connection 17".into() }],
     }
 
@@ -471,7 +469,7 @@ codes! {
         server: None,
         sentence: "the managers only watch this cluster".into(),
         cause: "The cluster file has watch_only = true in [policy], so the managers change no server.",
-        remedy: "To protect the cluster, run `conclave cluster protect CLUSTER`.",
+        remedy: now(Protect, "To protect the cluster, run {}."),
         examples: [Self::WatchOnly],
     }
 
@@ -481,7 +479,7 @@ codes! {
         server: Some(server),
         sentence: format!("{server} has taken the place of the primary on record"),
         cause: "A person or another tool has promoted this server, and the managers have not adopted it yet.",
-        remedy: "`conclave status CLUSTER` shows whether the managers adopt SERVER.",
+        remedy: now(Look("status CLUSTER"), "{} shows whether the managers adopt SERVER."),
         examples: [Self::MovedByHand { server: "db2".into() }],
     }
 
@@ -498,19 +496,22 @@ codes! {
 
 impl Refusal {
     /// The command that overrides this refusal at the cost of acknowledged writes. [`crate::decide::rules::status::remedy`] says when it is offered.
-    pub fn last_resort(&self) -> Option<&'static str> {
+    pub fn last_resort(&self) -> Option<Advice> {
+        let last =
+            |options, words: &'static str| Some(Advice::default().last(Failover(options), words));
         match self {
-            Self::TooFewAckers { .. } => Some(
-                "If no other replica can return, run `conclave failover CLUSTER --accept-loss`.",
+            Self::TooFewAckers { .. } => last(
+                Options { accepts_loss: true, ..Options::PLAIN },
+                "If no other replica can return, run {}.",
             ),
             Self::NoCoverage { .. }
             | Self::NoPrimary { .. }
             | Self::Requirement { .. }
             | Self::WritesMissing { .. }
             | Self::WitnessGap { .. }
-            | Self::WitnessDiverged { .. } => Some(
-                "If the primary's host is permanently lost, and nothing else helps, run `conclave failover CLUSTER \
-                 --old-primary-is-dead --accept-loss`.",
+            | Self::WitnessDiverged { .. } => last(
+                Options::AT_A_LOSS,
+                "If the primary's host is permanently lost, and nothing else helps, run {}.",
             ),
             _ => None,
         }

@@ -1,9 +1,9 @@
-//! The obedient DBA, who runs the first printed remedy as soon as its text says to, also while nothing is wrong.
+//! The obedient DBA, who runs the first printed remedy as soon as its condition holds, also while nothing is wrong.
 
 use std::collections::BTreeSet;
 
 use super::{GLANCE_MS, HEALTHY_GAP_MS, Play};
-use crate::{Act, Statement, act::At, judge::some_rows};
+use crate::{Act, Action, Statement, act::At, judge::some_rows};
 
 /// The DBA does not repeat a remedy within this time.
 const REPEAT_US: u64 = 10_000_000;
@@ -17,8 +17,8 @@ const RECOVERY_MS: u64 = 120_000;
 /// The DBA's memory.
 #[derive(Default)]
 pub(super) struct Dba {
-    /// The present remedy, since when status prints it, and when the DBA last obeyed it.
-    remedy: (String, u64, Option<u64>),
+    /// The present remedy, and when the DBA last obeyed it.
+    remedy: (Vec<Action>, Option<u64>),
     /// The acknowledged rows that a running server had when the DBA accepted a loss.
     owed: BTreeSet<u64>,
     /// A large commit is on its way until this time.
@@ -35,14 +35,20 @@ enum Order {
 impl Play<'_> {
     /// Lets time pass, and obeys meanwhile if the story has such a DBA.
     pub(super) fn pass(&mut self, millis: u64) -> Result<(), String> {
-        if !self.story.cluster.is_obeyed {
+        let is_obeyed = self.story.cluster.is_obeyed;
+        if !is_obeyed && self.silence.is_none() {
             self.site.pass(millis);
             return Ok(());
         }
         let end = self.site.now() + millis * 1000;
         while self.site.now() < end {
-            self.site.pass(GLANCE_MS.min((end - self.site.now()).div_ceil(1000)));
-            self.obey()?;
+            let millis = GLANCE_MS.min((end - self.site.now()).div_ceil(1000));
+            if is_obeyed {
+                self.site.pass(millis);
+                self.obey()?;
+            } else {
+                self.glance(millis);
+            }
         }
         Ok(())
     }
@@ -83,13 +89,14 @@ impl Play<'_> {
     fn obey(&mut self) -> Result<(), String> {
         let (remedy, now) = (self.status().remedy, self.site.now());
         if remedy != self.dba.remedy.0 {
-            self.dba.remedy = (remedy.clone(), now, None);
+            self.dba.remedy = (remedy.clone(), None);
         }
-        if self.dba.remedy.2.is_some_and(|at| now < at + REPEAT_US) {
+        if self.dba.remedy.1.is_some_and(|at| now < at + REPEAT_US) {
             return Ok(());
         }
-        let Some(order) = remedy.split(". ").find_map(|it| self.order(it)) else { return Ok(()) };
-        self.dba.remedy.2 = Some(now);
+        let Some(order) = remedy.iter().find_map(|it| self.order(it)) else { return Ok(()) };
+        self.dba.remedy.1 = Some(now);
+        self.attend();
         self.outcome.remedies.push(format!("{order:?}"));
         let is_working = now < self.dba.commits_until
             || self.site.has_written_since(now.saturating_sub(100_000));
@@ -143,44 +150,19 @@ impl Play<'_> {
         }
     }
 
-    /// The instruction in one sentence, if its condition holds and the DBA can follow it.
-    fn order(&self, sentence: &str) -> Option<Order> {
-        if !self.holds(sentence) {
+    /// The instruction of an action, if its condition holds and the DBA can follow it. The DBA knows which hosts are lost. Any other
+    /// condition needs a judgement, and does not hold.
+    fn order(&self, action: &Action) -> Option<Order> {
+        if !(action.when == "now" || action.when == "lost" && self.lost.contains(&self.primary)) {
             return None;
         }
-        let lower = sentence.to_lowercase();
-        let server_after = |words: &str| {
-            let name = lower.split_once(words)?.1.split([' ', ',', '.']).next()?;
-            (name.starts_with("db") && !self.lost.contains(name)).then(|| name.to_owned())
+        let act = match (&*action.kind, &*action.command) {
+            ("start_mysqld", _) => Act::Start,
+            ("bring_host_back", _) => Act::HostUp,
+            ("kill_mysqld" | "stop_mysqld", _) => Act::Kill,
+            ("sql", "START REPLICA") => Act::Sql("START REPLICA"),
+            _ => return (!action.args.is_empty()).then(|| Order::Run(action.args.join(" "))),
         };
-        let acts = [
-            ("start mysqld on ", Act::Start),
-            ("kill mysqld on ", Act::Kill),
-            ("stop mysqld on ", Act::Kill),
-            ("`start replica` on ", Act::Sql("START REPLICA")),
-        ];
-        let command = || sentence.split('`').find_map(|it| it.strip_prefix("conclave "));
-        let found =
-            acts.into_iter().find_map(|(words, act)| Some(Order::Do(act, server_after(words)?)));
-        found.or_else(|| command().map(|it| Order::Run(it.into())))
-    }
-
-    /// The DBA knows which hosts are lost, and how long a remedy has stood. Any other condition needs a judgement, and does not hold.
-    fn holds(&self, sentence: &str) -> bool {
-        let waited_s = (self.site.now() - self.dba.remedy.1) / 1_000_000;
-        let limit_s = sentence
-            .split_once(" after ")
-            .and_then(|it| it.1.split_once(" s,")?.0.parse::<u64>().ok());
-        if let Some(limit_s) = limit_s {
-            return waited_s >= limit_s;
-        }
-        if sentence.contains("permanently lost") || sentence.contains("cannot start") {
-            return self.lost.contains(&self.primary);
-        }
-        let is_conditional =
-            ["If ", "Only if ", "To replace ", "To promote ", "To end the attempt"]
-                .iter()
-                .any(|it| sentence.starts_with(it));
-        !is_conditional || sentence.starts_with("If you know why")
+        Some(Order::Do(act, action.server.clone().filter(|it| !self.lost.contains(it))?))
     }
 }

@@ -64,18 +64,8 @@ impl Play<'_> {
     ) -> Vec<Task> {
         let status = self.status();
         let is_down = !self.site.is_running(&self.primary);
-        let mut tasks = remedy::read_output(refusal, is_down, resolve);
-        for reason in &status.reasons {
-            tasks.extend(remedy::read(
-                (&reason.code, &reason.remedy),
-                reason.server.as_deref(),
-                is_down,
-                resolve,
-            ));
-            tasks.extend(
-                remedy::offered(&reason.sentence).filter(|_| resolve == Resolve::LastResort),
-            );
-        }
+        let mut tasks = remedy::read_output(refusal, resolve);
+        tasks.extend(status.reasons.iter().flat_map(|it| remedy::read(it, is_down, resolve)));
         if status.primary.is_empty() && status.reasons.is_empty() {
             // The command line tells the operator to start the managers.
             tasks.extend([Task::Start, Task::Repair(None)]);
@@ -110,6 +100,7 @@ impl Play<'_> {
 
     /// Returns the refusal of a command.
     pub(super) fn work(&mut self, task: Task) -> Result<String, String> {
+        self.attend();
         match task {
             Task::RepairNetwork => self.act(Act::RepairNetwork, "db1", "db1")?,
             Task::LowerAcks => {

@@ -10,13 +10,13 @@ use conclave_core::{
         },
     },
     model::{
-        Actor, Discard, Refusal, Rejoin, ServerName, Switchover,
+        Actor, Discard, Rejoin, ServerName, Switchover,
         comparison::{PassChange, Scope},
     },
     state::Command,
 };
 
-use super::{Simulated, filled};
+use super::Simulated;
 
 /// The longest time that a command waits for its answer, and for its failover.
 const PATIENCE_MS: u64 = 8_000;
@@ -152,17 +152,8 @@ impl Simulated {
         }
         let cluster = self.run.state().definition.name;
         Err(self.with_view(|view| {
-            let printed = |it: &Refusal| {
-                let text =
-                    conclave_core::decide::rules::status::remedy::of_refusal(view, &cluster, it)
-                        .text(it, it.remedy());
-                format!("{}. {}", it.code(), filled(&text, it.server()))
-            };
-            request::refusals(view, &cluster, Some(&request))
-                .iter()
-                .map(printed)
-                .collect::<Vec<_>>()
-                .join(" ")
+            let refusals = request::refusals(view, &cluster, Some(&request));
+            refusals.iter().map(|it| it.code()).collect::<Vec<_>>().join(" ")
         })?)
     }
 }

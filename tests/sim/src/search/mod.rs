@@ -4,23 +4,13 @@ mod acts;
 mod commands;
 mod operations;
 mod statements;
+mod status;
 
 use std::collections::BTreeSet;
 
-use conclave_core::{
-    decide::{
-        case::Case,
-        rules::{
-            failover::request,
-            server::check,
-            status::{forecast, headline, problem, protection, remedy},
-        },
-    },
-    model::{Attempt, Epoch, Mode, Policy, Problem, Refusal, ServerName},
-};
+use conclave_core::model::{Attempt, Epoch, Mode, Policy};
 use conclave_search::{
-    Act, Event, Forecast, Outcome, Reach, Reason, Report, Site, Statement, Status, Story,
-    Violation, Write,
+    Act, Event, Outcome, Reach, Report, Site, Statement, Status, Story, Violation, Write,
 };
 
 use crate::{
@@ -30,7 +20,6 @@ use crate::{
     rng::Rng,
     run::Run,
     setup::Setup,
-    world::World,
 };
 
 /// The pause between two writes through the writer VIP, and between two tries of a client that names one server.
@@ -235,7 +224,7 @@ impl Site for Simulated {
     }
 
     fn status(&mut self) -> Option<Status> {
-        let mut status = self.run.world(World::status)?;
+        let mut status = self.run.world(|world| world.status())?;
         (self.plant)(&mut status);
         Some(status)
     }
@@ -292,74 +281,6 @@ impl Site for Simulated {
         self.run.world(|world| {
             let kept = world.hosts.iter().flat_map(|it| &it.shelf.kept).flat_map(|it| &it.rows);
             world.tables.saved.iter().chain(kept).any(|trx| trx.row() == row)
-        })
-    }
-}
-
-/// A remedy with the names filled in.
-fn filled(remedy: &str, server: Option<&ServerName>) -> String {
-    remedy
-        .replace("CLUSTER", "app1")
-        .replace("SERVER", server.map_or("the server", ServerName::as_str))
-}
-
-impl World {
-    /// The part of status that the judge reads. It comes from the same rules as the status of a real manager.
-    fn status(&mut self) -> Option<Status> {
-        let view = &self.managers[&self.consensus.leader()?].view;
-        let (cluster, _) = view.cluster(&self.cluster).filter(|_| view.term.is_some())?;
-        let (problems, forecasts) =
-            (problem::list(view, &self.cluster), forecast::list(view, &self.cluster));
-        let findings = check::findings(Case::of(view, &self.cluster)?);
-        // `conclave explain` has the refusals of the present moment.
-        let present = request::refusals(view, &self.cluster, None);
-        let found =
-            headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &present };
-        let signs = protection::Signs::of(view, &self.cluster, found, &findings);
-        let top = headline::of(view, &self.cluster, found);
-        let remedy_of = |it: &Problem| {
-            remedy::of_problem(view, &self.cluster, it).unwrap_or_else(|| it.remedy().into())
-        };
-        let entry = problems.iter().zip(&top.is_consequence).find(|it| !it.1).map(|it| it.0);
-        let first = top
-            .headline
-            .map(|it| it.remedy)
-            .or_else(|| entry.map(|it| filled(&remedy_of(it), it.server())));
-        let (level, _) = protection::Reason::of(&signs).row();
-        let reason = |code: &str, server: Option<&ServerName>, sentence, remedy: &str| Reason {
-            sentence,
-            code: code.into(),
-            server: server.map(ToString::to_string),
-            remedy: filled(remedy, server),
-        };
-        let refusals = forecasts.iter().flat_map(|it| &it.refusals).chain(&present);
-        let refusals = refusals.map(|it: &Refusal| {
-            reason(
-                it.code(),
-                it.server(),
-                it.sentence(),
-                &remedy::of_refusal(view, &self.cluster, it).text(it, it.remedy()),
-            )
-        });
-        let reasons = problems
-            .iter()
-            .map(|it| reason(it.code(), it.server(), it.sentence(), &remedy_of(it)))
-            .chain(refusals);
-        Some(Status {
-            primary: cluster.primary().map(ToString::to_string).unwrap_or_default(),
-            is_protected: level == protection::Level::Full,
-            is_sound: level.trusts_forecasts(),
-            reasons: reasons.collect(),
-            remedy: first.unwrap_or_default(),
-            has_routine: cluster.routine.as_ref().is_some_and(|it| it.item().is_some()),
-            forecasts: forecasts
-                .iter()
-                .map(|it| Forecast {
-                    fails_over: it.to.is_some(),
-                    may_lose: it.possible_loss.is_some(),
-                    backlog_ms: it.catch_up_ms.0,
-                })
-                .collect(),
         })
     }
 }

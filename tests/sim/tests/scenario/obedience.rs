@@ -1,11 +1,16 @@
 //! A DBA who runs the first printed remedy at once.
 
-use conclave_search::{SLOW, Statement, Status};
+use conclave_search::{Action, SLOW, Statement, Status};
 use conclave_sim::search;
 
 fn broken(story: &str, plant: fn(&mut Status)) -> Vec<Statement> {
     let (outcome, _) = search::play_with(&story.parse().unwrap(), false, plant).unwrap();
     outcome.violations.iter().map(|it| it.statement).collect()
+}
+
+fn action(kind: &str, line: &str) -> Action {
+    let args = line.split_whitespace().map(Into::into).collect();
+    Action { kind: kind.into(), when: "now".into(), args, ..Action::default() }
 }
 
 #[test]
@@ -32,7 +37,7 @@ fn seeds_of_random_faults_end_in_protection_for_an_obedient_dba() {
 #[test]
 fn planted_kill_during_a_large_commit_is_noticed() {
     let plant = |it: &mut Status| {
-        it.remedy = "If commits still hang after 10 s, kill mysqld on db1 with SIGKILL.".into();
+        it.remedy = vec![Action { server: Some("db1".into()), ..action("kill_mysqld", "") }];
     };
     let found = broken("quorum+heal+units+obeyed; then large_commit", plant);
     assert!(found.contains(&Statement::Obeying), "{found:?}");
@@ -40,13 +45,15 @@ fn planted_kill_during_a_large_commit_is_noticed() {
 
 #[test]
 fn planted_promise_that_the_managers_do_not_keep_is_noticed() {
-    let plant = |it: &mut Status| it.remedy = "No command is needed.".into();
+    let plant = |it: &mut Status| it.remedy = vec![action("wait", "")];
     assert_eq!(broken("quorum+units+obeyed; then kill", plant), [Statement::Obeying]);
 }
 
 #[test]
 fn planted_failover_without_its_flags_is_noticed() {
-    let plant = |it: &mut Status| it.remedy = it.remedy.replace(" --ignore-last-failover", "");
+    let plant = |it: &mut Status| {
+        it.remedy.iter_mut().for_each(|it| it.args.retain(|it| it != "--ignore-last-failover"));
+    };
     let found = broken("quorum+heal+units+obeyed; then second_host_lost", plant);
     assert!(found.contains(&Statement::Obeying), "{found:?}");
 }
@@ -55,7 +62,8 @@ fn planted_failover_without_its_flags_is_noticed() {
 fn planted_loss_in_place_of_a_start_is_noticed() {
     let plant = |it: &mut Status| {
         if it.reasons.iter().any(|it| it.code == "problem.primary_down") {
-            it.remedy = "Run `conclave failover app1 --ignore-last-failover --accept-loss`.".into();
+            it.remedy =
+                vec![action("failover", "failover app1 --ignore-last-failover --accept-loss")];
         }
     };
     let found = broken("quorum+heal+units+obeyed; then second_stop", plant);

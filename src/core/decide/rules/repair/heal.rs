@@ -3,7 +3,7 @@
 //!
 //! They never discard a transaction that may have been acknowledged (safety invariant 11).
 
-use super::{rejoin, verify};
+use super::rejoin;
 use crate::{
     decide::{
         case::Case,
@@ -11,7 +11,7 @@ use crate::{
             detection::verdict,
             failover::postponement,
             server::{
-                ackers, check, crash, doubt, errant, fitness, member,
+                ackers, check, crash, errant, fitness, member,
                 next::{self, Awaited, Next},
                 traits,
             },
@@ -19,9 +19,8 @@ use crate::{
         view::Move,
     },
     model::{
-        Actor, Applier, Attempt, Boot, Cause, Discard, GtidSet, MissingRows, OrderlyStop, Receiver,
-        Rejoin, ReplicaFacts, Route, ServerFacts, ServerName, StepKind,
-        comparison::{Pass, PassChange, Scope},
+        Actor, Attempt, Boot, Cause, Discard, GtidSet, OrderlyStop, Rejoin, ReplicaFacts, Route,
+        ServerFacts, ServerName, StepKind, advice::Goal,
     },
     state::{Command, Member, Standing},
 };
@@ -48,10 +47,10 @@ pub(crate) fn start(case: Case<'_>, server: &ServerName) -> Next {
         return Next::NeedsOperator(next::Cause::Paused);
     }
     if matches!(seen.logins.get(server), Some(Err(_))) {
-        return Next::Wait(Awaited::Host);
+        return Next::Wait(Awaited::Host, Goal::Start);
     }
     if seen.observations.get(server).is_none_or(|look| look.seen.is_ok()) {
-        return Next::Wait(Awaited::Probe);
+        return Next::Wait(Awaited::Probe, Goal::Start);
     }
     let (actor, discard, extra) = (Actor::Group, Discard::Nothing, GtidSet::empty());
     Next::Ask(Rejoin { actor, discard, extra, is_started: false })
@@ -88,7 +87,7 @@ pub(crate) fn copy(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     let idle = if cluster.pause.is_some() {
         Next::NeedsOperator(next::Cause::Paused)
     } else if verdict::is_in_doubt(case) {
-        Next::Wait(Awaited::Primary)
+        Next::Wait(Awaited::Primary, Goal::Copy)
     } else if !plan.refusals.is_empty() || has_no_errant && !plan.extra.is_empty() {
         Next::NeedsOperator(next::Cause::CopyRefused)
     } else {
@@ -161,66 +160,6 @@ pub(crate) fn is_in_doubt(case: Case<'_>, server: &ServerName, member: &Member) 
     })
 }
 
-/// The managers repeat a pass that has ended without a verdict after this time.
-const PASS_PAUSE_MS: u64 = 3_600_000;
-
-/// The command that waits for a pass needs this time to fetch its report, which the next pass replaces.
-const REPORT_MS: u64 = 5_000;
-
-/// Between two of their passes, the managers pause this many times as long as the first one has worked.
-const PASS_SHARE: u64 = 4;
-
-/// Begins a pass of `conclave verify` for the doubts whose signs have ended, also without the policy `heal`. With that policy,
-/// a copy comes first after a crash.
-pub(crate) fn compare(case: Case<'_>) -> Option<Move> {
-    let Case { view, cluster, seen } = case;
-    let (name, primary) = cluster.primary().and_then(|it| cluster.members.get_key_value(it))?;
-    // Only a pass over all servers can end the doubt about the primary.
-    let is_whole = || {
-        cluster.members.values().all(|it| !it.compared.differs_in_rows() && it.rejoin.is_none())
-            && cluster.repairs.is_empty()
-            && is_healed(case)
-    };
-    let is_ready = |(server, member): &(&ServerName, &Member)| {
-        let mut ended = doubt::uncompared(member).filter(|it| !doubt::persists(case, server, *it));
-        let needs_all = |reason: MissingRows| {
-            *server == name
-                || reason == MissingRows::Crashed && cluster.definition.policy.heal
-                || fitness::of(case, name).may_have_lost_rows()
-        };
-        ended.any(|it| !needs_all(it) || is_whole())
-            && member.rejoin.is_none()
-            && (*server == name || verify::is_readable(case, server))
-    };
-    let ready: Vec<&ServerName> = cluster.members.iter().filter(is_ready).map(|it| it.0).collect();
-    let is_recent = |pass: &Pass| {
-        let has_verdict = pass.error.is_none()
-            && ready.iter().filter_map(|it| pass.replicas.get(*it)).all(|it| it.absence.is_none());
-        let pause = match (pass.actor == Actor::Group, has_verdict) {
-            (true, false) => PASS_PAUSE_MS,
-            (true, true) => pass.tally.worked_ms.saturating_mul(PASS_SHARE),
-            (false, _) => 0,
-        };
-        pass.ended_ms.is_none_or(|at| view.wall_ms.abs_diff(at) < pause.max(REPORT_MS))
-    };
-    let is_due = !ready.is_empty()
-        && !primary.compared.differs_in_rows()
-        && case.facts(name).is_some_and(ServerFacts::is_writable)
-        && !verdict::is_in_doubt(case)
-        && cluster.pause.is_none()
-        && seen.running.is_empty()
-        && !cluster.pass.as_deref().is_some_and(is_recent)
-        && !cluster.members.iter().any(|it| matches!(copy(case, it), Some(Next::Ask(_))));
-    let server = match ready[..] {
-        [only] if only != name => Some(only.clone()),
-        _ => None,
-    };
-    let (name, scope) = (&cluster.definition.name, Scope { server, ..Scope::default() });
-    let pass = is_due.then(|| verify::plan(view, name, scope, None, Actor::Group))?;
-    let change = PassChange::Begin(Box::new(pass.ok()?));
-    Some(Move::propose(Command::Verify { cluster: name.clone(), change, wall_ms: view.wall_ms }))
-}
-
 /// Whether the server has not been a member since a failover replaced it. An operator may have stopped a replica that missed one.
 fn was_primary(case: Case<'_>, server: &ServerName) -> bool {
     let last = case.cluster.closed().rev().find(|it| it.stage.point_of_no_return().is_some());
@@ -239,32 +178,6 @@ pub(crate) fn start_again(case: Case<'_>, server: &ServerName) -> Option<Move> {
     let boots_closed =
         traits::of(case, server).boot == Boot::ReadOnly && !seen.start_open.contains(server);
     boots_closed.then(|| request(case, server, Rejoin { is_started: false, ..rejoin }))
-}
-
-/// The last-failover interval stops a chain of crashes. An operator's stop or restart of the primary is no crash. The policy may also trust
-/// a cluster that has healed.
-pub(crate) fn end_interval(case: Case<'_>) -> Option<Move> {
-    let Case { cluster, .. } = case;
-    let last = cluster.attempt_of(cluster.last_failover.as_ref()?.epoch)?;
-    let is_due = last.orderly_stop().is_some()
-        || cluster.definition.policy.end_interval_when_healed && is_healed(case);
-    is_due.then(|| Move::propose(Command::EndInterval { cluster: cluster.definition.name.clone() }))
-}
-
-/// Whether the primary is writable, and every other server replicates or is drained.
-fn is_healed(case: Case<'_>) -> bool {
-    let replicates = |it: &ServerFacts| {
-        it.replica
-            .as_ref()
-            .is_some_and(|link| link.receiver == Receiver::On && link.applier == Applier::On)
-    };
-    let mut members = case.cluster.members.iter().filter(|(_, it)| it.left_out.is_none());
-    members.all(|(name, member)| {
-        member.standing == Standing::Member
-            && case.facts(name).is_some_and(|it| {
-                if case.cluster.is_primary(name) { it.is_writable() } else { replicates(it) }
-            })
-    })
 }
 
 /// Whether the policy has the managers start this server. Only a former primary is started.

@@ -1,8 +1,11 @@
 //! The answer to "what happens next to this server?". The leader acts on it, and status prints it. Nothing here is stored.
 
-use crate::model::{GtidSet, Rejoin, StepKind};
+use crate::{
+    model::{Discard, GtidSet, Rejoin, StepKind, advice::Goal},
+    state::Command,
+};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Next {
     /// The server needs nothing.
     InService,
@@ -15,8 +18,10 @@ pub(crate) enum Next {
     Tolerate(GtidSet),
     /// The leader makes the request of `conclave rejoin`.
     Ask(Rejoin),
-    /// This ends without an operator.
-    Wait(Awaited),
+    /// The leader proposes this command.
+    Propose(Goal, Box<Command>),
+    /// The managers go on with the goal after this event, without an operator.
+    Wait(Awaited, Goal),
     /// Nothing happens until an operator acts.
     NeedsOperator(Cause),
 }
@@ -27,7 +32,7 @@ pub(crate) enum Awaited {
     Probe,
     /// The server's host does not answer.
     Host,
-    /// The managers have started its mysqld.
+    /// The managers or its host have started its mysqld.
     Start,
     /// A step on the server is running.
     Step,
@@ -37,6 +42,12 @@ pub(crate) enum Awaited {
     Primary,
     /// A failover or a switchover is running.
     Attempt,
+    /// A majority has not voted the primary down.
+    Votes,
+    /// Another server does not replicate yet.
+    Healing,
+    /// The pause between two passes of `conclave verify`.
+    Pause,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +67,22 @@ pub(crate) enum Cause {
     CopyRefused,
     /// An operator has stopped its replication threads.
     ThreadsStopped,
-    /// A replication thread has stopped with an error.
-    ThreadError,
+    /// Its applier has failed on a transaction.
+    ApplierError,
+    /// Its applier cannot read the relay log, and the primary still has those transactions.
+    RelayLog,
+    /// Its receiver does not reach the running source.
+    CutOff,
+    /// The primary does not answer the managers, and a replica receives from it.
+    Unheard,
+    /// A rotation of the primary's binlog blocks the waiting commits.
+    Rotation,
+    /// The new primary is down, and the open failover cannot choose another one.
+    DeadEnd,
+    /// The managers begin no comparison of its rows.
+    Uncompared,
+    /// The managers do not end the last-failover interval early.
+    Interval,
     /// No command of Conclave repairs it. Its problem has the remedy.
     ByHand,
 }
@@ -65,7 +90,45 @@ pub(crate) enum Cause {
 impl Next {
     /// Whether the leader does something.
     pub(crate) fn is_action(&self) -> bool {
-        !matches!(self, Self::InService | Self::Wait(_) | Self::NeedsOperator(_))
+        !matches!(self, Self::InService | Self::Wait(..) | Self::NeedsOperator(_))
+    }
+
+    /// The purpose of the managers' work. `None`: they do nothing.
+    pub(crate) fn goal(&self) -> Option<Goal> {
+        use StepKind::*;
+        Some(match self {
+            Self::InService | Self::NeedsOperator(_) => return None,
+            Self::Wait(_, goal) | Self::Propose(goal, _) => *goal,
+            Self::Ask(it) if it.discard == Discard::Nothing => Goal::Start,
+            Self::Ask(_) => Goal::Copy,
+            Self::Quarantine(_) | Self::Tolerate(_) => Goal::Examine,
+            Self::Run(step) | Self::Retry(step) => match step {
+                StartServer => Goal::Start,
+                Rebuild { .. } => Goal::Copy,
+                Examine { .. } | SaveExtra { .. } => Goal::Examine,
+                Follow { .. } | Overtake => Goal::Replicate,
+                OpenForWrites { .. } | Reopen { .. } => Goal::Open,
+                MakeReadOnly | Fence { .. } => Goal::Close,
+                Wake | MakeRoom => Goal::Release,
+                TakeVip { .. } | DropVips { .. } => Goal::MoveVip,
+                _ => Goal::Repair,
+            },
+        })
+    }
+
+    /// This answer, if it rests on a probe that is older than the last step. A cause that is on record stays.
+    pub(crate) fn after_probe(self) -> Self {
+        match self {
+            Self::Wait(..)
+            | Self::NeedsOperator(Cause::Paused | Cause::Drained | Cause::NoRequest) => self,
+            _ => Self::Wait(Awaited::Probe, self.goal().unwrap_or(Goal::Check)),
+        }
+    }
+
+    /// The command that the leader proposes.
+    pub(crate) fn proposal(self) -> Option<Command> {
+        let Self::Propose(_, command) = self else { return None };
+        Some(*command)
     }
 
     /// The first action of the two. Without one, the reason of `self` stays.

@@ -243,7 +243,8 @@ fn primary_with_a_difference_clears_no_replica_and_no_remedy_discards_the_other_
     assert_eq!(doubts(&group), ["other_rows"]);
     let problems = problem::list(&view(&group, healthy()), &"app1".into());
     assert!(
-        problems.len() == 3 && problems.iter().all(|it| !it.remedy().contains("--discard-all"))
+        problems.len() == 3
+            && problems.iter().all(|it| !it.remedy().to_string().contains("--discard-all"))
     );
     assert_eq!(doubts(&passed(group, &[])), [""; 0]);
 }

@@ -140,7 +140,8 @@ fn replicas_that_agree_and_lack_rows_stay_in_doubt_and_get_no_advice_to_rebuild(
     assert_eq!(differing(&group), [false, true, true]);
     let problems = problem::list(&view(&group, healthy()), &"app1".into());
     assert!(
-        problems.len() == 2 && problems.iter().all(|it| !it.remedy().contains("--discard-all"))
+        problems.len() == 2
+            && problems.iter().all(|it| !it.remedy().to_string().contains("--discard-all"))
     );
 }
 

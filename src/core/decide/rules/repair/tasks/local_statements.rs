@@ -26,6 +26,14 @@ fn with_inert<'a>(case: Case<'a>, server: &ServerName) -> Option<(&'a ServerFact
     is_due.then_some((facts, found))
 }
 
+/// Whether replication is to pass all errant transactions of this server.
+pub(super) fn are_passed(case: Case<'_>, server: &ServerName) -> bool {
+    let is_running = |it: &ServerFacts| {
+        it.replica_is_running() && it.replica.as_ref().is_some_and(|it| it.applier == Applier::On)
+    };
+    with_inert(case, server).is_some_and(|(facts, _)| is_running(facts))
+}
+
 /// The step for a replica whose applier a restart or the repeated number has stopped. It starts no acker that is not on record.
 pub(super) fn replica_goal(case: Case<'_>, server: &ServerName) -> Option<StepKind> {
     let (facts, _) = with_inert(case, server)?;

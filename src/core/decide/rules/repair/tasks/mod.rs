@@ -1,8 +1,10 @@
 //! Repair tasks outside attempts: for returning servers, a restarted primary, and misplaced VIPs. Each server has at
 //! most one repair task at a time, and the task is recorded like any other step.
 
+pub(crate) mod aftercare;
 mod discover;
 mod local_statements;
+mod outage;
 mod primary;
 mod replica;
 mod returning;
@@ -16,10 +18,13 @@ pub use self::{
 
 pub use primary::for_ackers;
 
-pub(crate) use self::server::of_server;
 use self::{
     discover::{adopt, identify},
     server::{is_seen_as_it_is, keeps_a_fence},
+};
+pub(crate) use self::{
+    outage::{is_lasting, of_attempt, of_primary, of_vips},
+    server::of_server,
 };
 use crate::{
     decide::{
@@ -67,8 +72,11 @@ pub fn next(case: Case<'_>, term: Term) -> Vec<Move> {
                 cluster.witnesses.keys().filter_map(|name| witness_repair(case, name, term)),
             );
             moves.extend(local_statements::accept(case));
-            moves.extend(heal::compare(case));
-            moves.extend(heal::end_interval(case));
+            let pass =
+                cluster.members.keys().find_map(|it| aftercare::comparison(case, it).proposal());
+            moves.extend(
+                pass.into_iter().chain(aftercare::of_interval(case).proposal()).map(Move::propose),
+            );
             moves.extend(discover::adopt_gtids(case));
         }
     }
@@ -131,7 +139,8 @@ fn repair(case: Case<'_>, server: &ServerName, term: Term) -> Option<Move> {
         return asked.and_then(|step| order::due(case, step, term, RETRY));
     }
     match (present, next) {
-        (_, Next::InService | Next::Wait(_) | Next::NeedsOperator(_)) => None,
+        (_, Next::InService | Next::Wait(..) | Next::NeedsOperator(_)) => None,
+        (_, Next::Propose(_, command)) => Some(Move::Propose { command }),
         (_, Next::Ask(rejoin)) => Some(heal::request(case, server, rejoin)),
         // A rebuild hook may log statements. A new quarantine would end it with half of the data.
         (Some(step), _)

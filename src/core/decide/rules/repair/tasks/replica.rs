@@ -17,7 +17,10 @@ use crate::{
             },
         },
     },
-    model::{Applier, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName, StepKind},
+    model::{
+        Applier, Family, Hearing, Outcome, Receiver, ReplicaFacts, ServerFacts, ServerName,
+        StepKind, advice::Goal,
+    },
     state::{ClusterState, Member, Standing},
 };
 
@@ -33,7 +36,7 @@ pub(super) fn repair(
 ) -> Next {
     let Case { cluster, seen, .. } = case;
     let Some(source) = chain::source(case, primary, (server, facts)) else {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Replicate);
     };
     let is_misconfigured = match &facts.replica {
         // An operator has pointed it at a source outside the cluster.
@@ -55,7 +58,7 @@ pub(super) fn repair(
                     .is_some_and(|(code, _)| ReplicaFacts::is_fatal(*code));
             if is_behind_it && is_broken || is_in_chain && replica.applier.has_failed() && !is_lost
             {
-                return Next::NeedsOperator(Cause::ThreadError);
+                return Next::NeedsOperator(thread_error(case, primary, facts, replica));
             }
             let is_stopped = replica.receiver == Receiver::Off || replica.applier != Applier::On;
             // More failed logins could lock the account.
@@ -98,15 +101,52 @@ pub(super) fn repair(
         }
     };
     if !is_misconfigured {
-        Next::InService
+        connection(case, primary, (server, facts))
     } else if !cluster.definition.policy.rejoin {
         Next::NeedsOperator(Cause::ByHand)
     } else if cluster.pause.is_some() {
         Next::NeedsOperator(Cause::Paused)
     } else if verdict::is_in_doubt(case) {
-        Next::Wait(Awaited::Primary)
+        Next::Wait(Awaited::Primary, Goal::Replicate)
     } else {
         follow_or_quarantine(case, primary, (server, facts))
+    }
+}
+
+fn thread_error(
+    case: Case<'_>,
+    primary: &ServerName,
+    facts: &ServerFacts,
+    link: &ReplicaFacts,
+) -> Cause {
+    let can_fetch_again = facts.family() == Family::Mysql
+        && link.auto_position
+        && case.facts(primary).is_some_and(|it| it.purged.is_subset(&facts.executed));
+    if link.applier.is_cut_short() && can_fetch_again {
+        Cause::RelayLog
+    } else if link.applier.has_failed() {
+        Cause::ApplierError
+    } else if rejoin::has_missed_binlogs(case, facts) {
+        Cause::NoRequest
+    } else {
+        Cause::ByHand
+    }
+}
+
+/// A replica that is configured right may still not reach its source. Its receiver connects again by itself.
+fn connection(
+    case: Case<'_>,
+    primary: &ServerName,
+    (server, facts): (&ServerName, &ServerFacts),
+) -> Next {
+    let is_cut_off = facts.replica.as_ref().is_some_and(|it| {
+        it.receiver == Receiver::Connecting
+            && it.receiver_error.as_ref().is_none_or(|it| ackers::NETWORK.contains(&it.0))
+    }) || matches!(case.seen.hearing.get(server), Some(Hearing::Silent { .. }));
+    match (is_cut_off, case.facts(primary)) {
+        (false, _) => Next::InService,
+        (true, None) => Next::Wait(Awaited::Primary, Goal::Check),
+        (true, Some(_)) => Next::NeedsOperator(Cause::CutOff),
     }
 }
 
@@ -178,7 +218,9 @@ pub(super) fn follow_or_quarantine(
     (server, facts): (&ServerName, &ServerFacts),
 ) -> Next {
     let Case { seen, .. } = case;
-    let Some(theirs) = case.facts(primary) else { return Next::Wait(Awaited::Primary) };
+    let Some(theirs) = case.facts(primary) else {
+        return Next::Wait(Awaited::Primary, Goal::Replicate);
+    };
     if theirs.has_no_gtids() != facts.has_no_gtids() {
         return Next::NeedsOperator(Cause::ByHand);
     }
@@ -202,7 +244,7 @@ pub(super) fn follow_or_quarantine(
         return Next::NeedsOperator(Cause::ByHand);
     }
     let Some(source) = chain::source(case, primary, (server, facts)) else {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Replicate);
     };
     let allowed = errant::allowed_behind(case, server, &source.name);
     let errant = errant::lasting(case, theirs, (server, facts)).minus(&allowed);
@@ -213,7 +255,7 @@ pub(super) fn follow_or_quarantine(
         {
             Next::Tolerate(errant)
         }
-        false if awaits_reading(case, server) => Next::Wait(Awaited::Probe),
+        false if awaits_reading(case, server) => Next::Wait(Awaited::Probe, Goal::Examine),
         false => Next::Quarantine(errant),
         true if marks.is_half_copied() => Next::NeedsOperator(Cause::NoRequest),
         true if rejoin::is_blank(case, server, facts) && !is_half_linked(case.cluster, server) => {

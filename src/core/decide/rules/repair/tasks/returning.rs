@@ -15,6 +15,7 @@ use crate::{
     },
     model::{
         Actor, Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord,
+        advice::Goal,
     },
     state::{ClusterState, Member, Standing},
 };
@@ -40,7 +41,7 @@ pub(super) fn former(
         facts.is_writable() || rejoin::may_await_ackers(cluster) && !member::has_lost(case, facts)
     });
     if !can_be_followed {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Check);
     }
     let is_wanted = is_being_rebuilt(cluster, server)
         || cluster.definition.policy.rejoin && !rejoin::may_hold_replaced_rows(case, server);
@@ -65,7 +66,7 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
             _ if member.left_out.is_some() => Next::NeedsOperator(Cause::Drained),
             Standing::Former { .. } => heal::start(case, server),
             _ if seen.observations.get(server).is_none_or(|it| it.seen.is_ok()) => {
-                Next::Wait(Awaited::Probe)
+                Next::Wait(Awaited::Probe, Goal::Check)
             }
             Standing::Member | Standing::Quarantined { .. } => Next::NeedsOperator(Cause::Down),
         };
@@ -80,7 +81,7 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     }
     match repair.map(|repair| &repair.goal) {
         Some(StepKind::Rebuild { .. }) if !repair.is_some_and(StepRecord::has_failed) => {
-            return Next::Wait(Awaited::Step);
+            return Next::Wait(Awaited::Step, Goal::Copy);
         }
         Some(StepKind::Rebuild { .. } | StepKind::StartServer) => {}
         _ if member.standing != Standing::Member && !request.is_started => {}
@@ -88,7 +89,7 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
             && !is_host_silent
             && defined.ssh.is_some() =>
         {
-            return Next::Wait(Awaited::Start);
+            return Next::Wait(Awaited::Start, Goal::Rejoin);
         }
         _ => return Next::NeedsOperator(Cause::Down),
     }
@@ -100,9 +101,9 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
         return Next::NeedsOperator(Cause::Down);
     }
     match rewind::next(case, server) {
-        Some(_) if is_host_silent => Next::Wait(Awaited::Host),
+        Some(_) if is_host_silent => Next::Wait(Awaited::Host, Goal::Start),
         None if request.actor == Actor::Group && rewind::awaits_other_server(case, server) => {
-            Next::Wait(Awaited::OtherServer)
+            Next::Wait(Awaited::OtherServer, Goal::Start)
         }
         goal => Next::Run(goal.unwrap_or(StepKind::StartServer)),
     }

@@ -29,31 +29,42 @@ use crate::{
         },
         view::ClusterView,
     },
-    model::{HostFault, ServerFacts, ServerName, StepKind, StepRecord},
+    model::{HostFault, ServerFacts, ServerName, StepKind, StepRecord, advice::Goal},
     state::{ClusterState, Member, Standing},
 };
 
 /// What happens next to the server.
 pub(crate) fn of_server(case: Case<'_>, server: &ServerName) -> Next {
+    let is_fresh = is_seen_as_it_is(case.cluster, case.seen, server);
+    match decide(case, server, is_fresh) {
+        Next::Wait(Awaited::Probe, Goal::Check) if !is_fresh => {
+            decide(case, server, true).after_probe()
+        }
+        next => next,
+    }
+}
+
+/// `is_fresh`: the server's last probe counts.
+fn decide(case: Case<'_>, server: &ServerName, is_fresh: bool) -> Next {
     let Case { cluster, seen, .. } = case;
     let Some((primary, member)) = cluster.primary().zip(cluster.members.get(server)) else {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Check);
     };
     if cluster.attempt.is_some() {
-        return Next::Wait(Awaited::Attempt);
+        return Next::Wait(Awaited::Attempt, Goal::Check);
     }
     if !owner::is_own(cluster, seen) {
         return Next::NeedsOperator(Cause::NotOwn);
     }
     if !owner::may_repair(cluster, seen) && case.facts(server).is_some() {
-        return Next::Wait(Awaited::Probe);
+        return Next::Wait(Awaited::Probe, Goal::Check);
     }
-    let repair = with_vip(case, server, repair_of(case, primary, (server, member)));
+    let repair = with_vip(case, server, repair_of(case, primary, (server, member), is_fresh));
     let next = match repair {
         Next::Run(ref goal) if is_urgent(goal) || matches!(goal, StepKind::ExamineCrash { .. }) => {
             repair
         }
-        Next::Wait(Awaited::Probe | Awaited::Step) => repair,
+        Next::Wait(Awaited::Probe | Awaited::Step, _) => repair,
         _ => heal::copy(case, (server, member)).unwrap_or(repair),
     };
     match (next, cluster.repairs.get(server)) {
@@ -99,13 +110,13 @@ fn repair_of(
     case: Case<'_>,
     primary: &ServerName,
     (server, member): (&ServerName, &Member),
+    is_fresh: bool,
 ) -> Next {
-    let Case { cluster, seen, .. } = case;
+    let Case { cluster, .. } = case;
     let Some(facts) = case.facts(server) else {
         return down(case, (server, member)).or_run(|| rewind::release(case, server));
     };
     let is_itself = member::is_itself(cluster, server, facts);
-    let is_fresh = is_seen_as_it_is(cluster, seen, server);
     let examination = || crash::examination(case, server, facts).filter(|_| is_itself && is_fresh);
     if !cluster.definition.policy.repair && member.rejoin.is_none() {
         let cause =
@@ -114,13 +125,13 @@ fn repair_of(
             .or_run(|| rewind::release(case, server).or_else(examination));
     }
     if !is_fresh || !is_itself && identity::record(case, server).is_some() {
-        return Next::Wait(Awaited::Probe);
+        return Next::Wait(Awaited::Probe, Goal::Check);
     }
     if !is_itself {
         return Next::NeedsOperator(Cause::ByHand);
     }
     if successor::may_be_hidden(case, primary) {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Check);
     }
     if keeps_a_fence(case, server) {
         return Next::Run(StepKind::Unfence);
@@ -136,7 +147,7 @@ fn repair_of(
             .or_run(|| errant::injection(case, facts));
     }
     if aside::may_be_promoted(case, server) {
-        return Next::Wait(Awaited::Primary);
+        return Next::Wait(Awaited::Primary, Goal::Check);
     }
     if aside::may_stay_writable(case, server, facts) {
         return Next::NeedsOperator(Cause::Drained)
@@ -146,7 +157,7 @@ fn repair_of(
         return next;
     }
     if aside::unrecorded(case, server).is_some() {
-        return Next::Wait(Awaited::Probe);
+        return Next::Wait(Awaited::Probe, Goal::Check);
     }
     if let Some(goal) = examination()
         .or_else(|| durability::goal(cluster, server, facts))

@@ -233,7 +233,7 @@ pub fn of_server(
         TABLE.iter().filter(|it| wanted(it) && it.modes.contains(&case.cluster.definition.mode))
     {
         let blockers = row.blockers(case, &server.name, is_candidate);
-        let needs = blockers.iter().map(|it| Need::by_hand(it.sentence(), it.remedy()));
+        let needs = blockers.iter().map(|it| Need::by_hand(it.sentence(), it.remedy().to_string()));
         let several =
             if let Test::Several(test) = row.test { test(case, server) } else { Vec::new() };
         found.extend(needs.chain(several).map(|need| row.finding(Some(case), server, need)));

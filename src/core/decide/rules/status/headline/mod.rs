@@ -3,10 +3,7 @@
 mod consequence;
 mod outage;
 
-use super::{
-    forecast::Forecast,
-    remedy::{self, Advice},
-};
+use super::{forecast::Forecast, remedy};
 use crate::{
     decide::{
         case::Case,
@@ -20,7 +17,8 @@ use crate::{
         view::View,
     },
     model::{
-        ClusterName, Discard, Problem, Refusal,
+        ClusterName, Problem, Refusal,
+        advice::{Action, Advice, Goal, chosen, now},
         routine::{Item, Kind, Routine},
     },
     state::{ClusterState, Standing},
@@ -56,9 +54,9 @@ pub struct Headline {
     pub cause: String,
     /// The end of an announced maintenance, in milliseconds since 1970.
     pub until_ms: Option<u64>,
-    pub remedy: String,
-    /// The command in that remedy, unless it needs a repair or a choice first.
-    pub command: Option<String>,
+    pub remedy: Advice,
+    /// The remedy's last command needs no repair and no choice first.
+    pub has_command: bool,
 }
 
 /// The top of a cluster's status.
@@ -102,8 +100,8 @@ fn headline<'a>(
         entries.iter().copied().find(|it| it.is_critical() && is_wanted(it))
     };
     let of_problem = |problem: &'a Problem| {
-        let text = remedy::advice(case, problem).text(case, problem);
-        Some((advised(Situation::Outage, problem.sentence(), text), Some(problem)))
+        let advice = remedy::of_problem(case.view, &cluster.definition.name, problem);
+        Some((advised(Situation::Outage, problem.sentence(), advice), Some(problem)))
     };
     if let Some(problem) =
         critical(|it| matches!(it, Problem::AttemptStuck { .. } | Problem::SoleHolder { .. }))
@@ -123,20 +121,17 @@ fn headline<'a>(
             maintenance(cluster)
                 .map(alone)
                 .or_else(|| absent(case, entries))
-                .or_else(|| unprotected(cluster, found).map(alone))
+                .or_else(|| unprotected(case, found).map(alone))
         }
     }
 }
 
-fn advised(situation: Situation, cause: String, remedy: String) -> Headline {
-    Headline { situation, cause, until_ms: None, command: None, remedy }
+fn advised(situation: Situation, cause: String, remedy: Advice) -> Headline {
+    Headline { situation, cause, until_ms: None, has_command: false, remedy }
 }
 
-fn commanded(situation: Situation, cause: String, lead: &str, command: String) -> Headline {
-    Headline {
-        command: Some(command.clone()),
-        ..advised(situation, cause, format!("{lead} `{command}`."))
-    }
+fn commanded(situation: Situation, cause: String, remedy: Advice) -> Headline {
+    Headline { has_command: true, ..advised(situation, cause, remedy) }
 }
 
 /// A former primary or a quarantined server. One that needs an operator comes first.
@@ -144,67 +139,55 @@ fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Opti
     let Case { cluster, .. } = case;
     let of_absent = entries.iter().filter_map(|problem| {
         let server = problem.server().filter(|_| consequence::rank(problem).is_some())?;
-        let member = cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
-        Some((*problem, server, member, remedy::advice(case, problem)))
+        cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
+        let advice = remedy::of_problem(case.view, &cluster.definition.name, problem);
+        let is_healing = advice.actions().any(|it| matches!(it, Action::Wait(_)));
+        Some((*problem, server, advice, is_healing))
     });
-    let (problem, server, member, advice) =
-        of_absent.min_by_key(|it| matches!(it.3, Advice::Automatic(_)))?;
-    let remedy = advice.text(case, problem);
-    if !matches!(advice, Advice::Automatic(_)) {
-        return Some((advised(Situation::Rejoin, problem.sentence(), remedy), Some(problem)));
+    let (problem, server, advice, is_healing) = of_absent.min_by_key(|it| it.3)?;
+    if !is_healing {
+        return Some((advised(Situation::Rejoin, problem.sentence(), advice), Some(problem)));
     }
-    let cause = if hosts::is_silent(case, server) {
-        format!("the host of {server} does not answer")
-    } else if member.rejoin.as_ref().is_some_and(|it| it.discard != Discard::Nothing) {
-        format!("{server} is getting a copy of the data")
-    } else if tasks::of_server(case, server) == Next::Wait(Awaited::Start) {
-        format!("{server} is starting")
-    } else {
-        format!("{server} is rejoining")
+    let cause = match tasks::of_server(case, server) {
+        _ if hosts::is_silent(case, server) => format!("the host of {server} does not answer"),
+        next if next.goal() == Some(Goal::Copy) => {
+            format!("{server} is getting a copy of the data")
+        }
+        Next::Wait(Awaited::Start, _) => format!("{server} is starting"),
+        _ if case.facts(server).is_none() => format!("{server} is down"),
+        _ => format!("{server} is rejoining"),
     };
-    Some((advised(Situation::Healing, cause, remedy), Some(problem)))
+    Some((advised(Situation::Healing, cause, advice), Some(problem)))
 }
 
 fn maintenance(cluster: &ClusterState) -> Option<Headline> {
-    let name = &cluster.definition.name;
     if let Some(routine) = cluster.running_routine() {
         return of_routine(cluster, routine);
     }
     let aside = cluster.members.iter().find_map(|(server, it)| Some((server, it.set_aside_for()?)));
     if let Some((server, seen)) = aside.filter(|_| cluster.pause.is_none()) {
-        let cause = Problem::SetAside { server: server.clone(), seen }.sentence();
-        let lead = format!("When your work on {server} is done, run");
+        let problem = Problem::SetAside { server: server.clone(), seen };
         return Some(commanded(
             Situation::SetAside,
-            cause,
-            &lead,
-            format!("conclave undrain {name} {server}"),
+            problem.sentence(),
+            problem.remedy().on(server),
         ));
     }
-    let (cause, until_ms, command) = match &cluster.pause {
-        Some(pause) => (
-            format!("paused by {}", pause.by()),
-            cluster.pause_ends_ms,
-            format!("conclave resume {name}"),
-        ),
+    let end = |action| now(action, "To end the maintenance, run {}.");
+    let (cause, until_ms, advice) = match &cluster.pause {
+        Some(pause) => {
+            (format!("paused by {}", pause.by()), cluster.pause_ends_ms, end(Action::Resume))
+        }
         None => cluster.members.iter().find_map(|(server, member)| {
-            let by = member.left_out.as_ref()?.words();
-            Some((
-                format!("{server} is drained by {by}"),
-                member.drain_ends_ms,
-                format!("conclave undrain {name} {server}"),
-            ))
+            let cause = format!("{server} is drained by {}", member.left_out.as_ref()?.words());
+            Some((cause, member.drain_ends_ms, end(Action::Undrain).on(server)))
         })?,
     };
-    Some(Headline {
-        until_ms,
-        ..commanded(Situation::Maintenance, cause, "To end the maintenance, run", command)
-    })
+    Some(Headline { until_ms, ..commanded(Situation::Maintenance, cause, advice) })
 }
 
 /// A routine ends its own pause and its own drains. An operator's `resume` or `undrain` would break it.
 fn of_routine(cluster: &ClusterState, routine: &Routine) -> Option<Headline> {
-    let name = &cluster.definition.name;
     let drained = cluster.members.iter().find(|(_, it)| it.left_out.is_some()).map(|(it, _)| it);
     let state = match (drained, &cluster.pause) {
         (Some(server), _) => format!("{server} is drained"),
@@ -212,33 +195,31 @@ fn of_routine(cluster: &ClusterState, routine: &Routine) -> Option<Headline> {
     };
     let cause = format!("{state} during {} by {}", routine.kind.code(), routine.actor.words());
     let remedy = match (&routine.kind, routine.item()) {
-        (Kind::Restart { .. }, Some(Item::Operator(_))) => format!(
-            "If its terminal was closed, repeat `conclave cluster restart {name}` with its --command, and add --resume."
+        (Kind::Restart { .. }, Some(Item::Operator(_))) => chosen(
+            Action::Restart,
+            "If its terminal was closed, repeat {} with its --command, and add --resume.",
         ),
-        (_, _) => "The managers go on. No command is needed.".into(),
+        (_, _) => now(Action::Wait(Goal::Repair), "The managers go on. No command is needed."),
     };
     Some(advised(Situation::Maintenance, cause, remedy))
 }
 
 /// The cluster works, and no failure of its primary would lead to a failover.
-fn unprotected(cluster: &ClusterState, findings: Assessment<'_>) -> Option<Headline> {
-    let name = &cluster.definition.name;
+fn unprotected(case: Case<'_>, findings: Assessment<'_>) -> Option<Headline> {
+    let Case { cluster, .. } = case;
     if cluster.definition.policy.watch_only {
-        let command = format!("conclave cluster protect {name}");
-        return Some(commanded(
-            Situation::Setup,
-            Refusal::WatchOnly.sentence(),
-            "To protect the cluster, run",
-            command,
-        ));
+        let refusal = Refusal::WatchOnly;
+        return Some(commanded(Situation::Setup, refusal.sentence(), refusal.remedy()));
     }
     let refusals = &findings
         .forecasts
         .first()
         .filter(|_| findings.forecasts.iter().all(|it| !it.refusals.is_empty()))?
         .refusals;
-    let is_unmet =
-        |it: &Problem| matches!(it, Problem::Requirement { .. } | Problem::NoGtids { .. });
+    let is_unmet = |it: &Problem| {
+        matches!(it, Problem::Requirement { .. } | Problem::NoGtids { .. })
+            && !remedy::of_problem(case.view, &cluster.definition.name, it).is_wait()
+    };
     let is_of_setup =
         |it: &Refusal| matches!(it, Refusal::Requirement { .. } | Refusal::Unsupported { .. });
     let awaits_witnesses =
@@ -253,19 +234,10 @@ fn unprotected(cluster: &ClusterState, findings: Assessment<'_>) -> Option<Headl
                 format!("its servers are not set up for {} mode", cluster.definition.mode.as_str())
             }
         };
-        return Some(commanded(
-            Situation::Setup,
-            cause,
-            "Run",
-            format!("conclave cluster harden {name} --apply"),
-        ));
+        return Some(commanded(Situation::Setup, cause, now(Action::Harden, "Run {}.")));
     }
     let [interval @ Refusal::LastFailoverInterval { .. }] = &refusals[..] else { return None };
-    let command = format!("conclave cluster end-interval {name}");
-    Some(commanded(
-        Situation::Interval,
-        interval.sentence(),
-        "If you know why the last primary failed, run",
-        command,
-    ))
+    let primary = cluster.primary()?;
+    let advice = remedy::of_next(case, primary, &tasks::aftercare::of_interval(case))?;
+    Some(commanded(Situation::Interval, interval.sentence(), advice.on(primary)))
 }

@@ -4,9 +4,12 @@ use super::{Assessment, Headline, Situation, advised, commanded};
 use crate::{
     decide::{
         case::Case,
-        rules::status::remedy::{self, Failover, Remedy},
+        rules::{repair::tasks, status::remedy},
     },
-    model::{Refusal, ServerName},
+    model::{
+        Refusal, ServerName,
+        advice::{Action, Advice, now},
+    },
 };
 
 pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) -> Option<Headline> {
@@ -18,80 +21,81 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
             it,
             Refusal::Paused { .. }
                 | Refusal::NotAutomatic
-                | Refusal::RetryPause { .. }
                 | Refusal::LastFailoverInterval { .. }
                 | Refusal::NoFence { .. }
         )
     };
-    let lasting = found
-        .refusals
-        .iter()
-        .filter(|it| !it.is_passing() && !matches!(it, Refusal::NotDown { .. }));
-    let first = lasting.min_by_key(|it| is_mild(it))?;
+    let first =
+        found.refusals.iter().filter(|it| tasks::is_lasting(it)).min_by_key(|it| is_mild(it))?;
     let cause = format!("{primary} is down, and no failover starts: {}", first.sentence());
+    let next = tasks::of_primary(case);
+    if next.goal().is_some() {
+        return Some(advised(
+            Situation::Outage,
+            cause,
+            remedy::of_next(case, primary, &next)?.on(primary),
+        ));
+    }
     let is_host_up =
         seen.logins.get(primary) == Some(&Ok(())) && !seen.silent_hosts.contains_key(primary);
-    let command = |it: Failover| format!("conclave failover {name}{}", it.flags());
-    let failover = remedy::failover(case);
+    let start = match is_host_up {
+        true => now(Action::StartMysqld, "Start mysqld on SERVER.").on(primary),
+        false => Advice::default(),
+    };
+    let failover = remedy::failover(case, None);
     if let Some(it) = failover.filter(|it| !it.accepts_loss) {
-        let lead = match (is_host_up, it.asserts_death) {
-            (true, false) => {
-                format!("Start mysqld on {primary}. To replace {primary} instead, run")
+        let action = Action::Failover(it);
+        let advice = match (is_host_up, it.asserts_death) {
+            (true, false) => start.or(action, "To replace SERVER instead, run {}."),
+            (true, true) => {
+                start.or(action, "To replace it instead, make sure that it is off, then run {}.")
             }
-            (true, true) => format!(
-                "Start mysqld on {primary}. To replace it instead, make sure that it is off, then run"
-            ),
-            (false, true) => format!("Make sure that {primary} is off, then run"),
-            (false, false) => "Run".into(),
+            (false, true) => now(action, "Make sure that SERVER is off, then run {}."),
+            (false, false) => now(action, "Run {}."),
         };
-        return Some(commanded(Situation::Outage, cause, &lead, command(it)));
+        return Some(commanded(Situation::Outage, cause, advice.on(primary)));
     }
-    let start = if is_host_up { format!("Start mysqld on {primary}. ") } else { String::new() };
-    if let Remedy::Undrain(server) = remedy::of_refusal(view, name, first) {
-        let lead =
-            format!("{start}{server} is out of service, and would be enough for a failover. Run");
+    if let Some(server) = remedy::helpful_undrain(case, first) {
+        let words = "SERVER is out of service, and would be enough for a failover. Run {}.";
         return Some(commanded(
             Situation::Outage,
             cause,
-            &lead,
-            format!("conclave undrain {name} {server}"),
+            start.and(Action::Undrain, words).on(server),
         ));
     }
     let entry = remedy::server_to_start(case).and_then(|server| {
         let of_server = found.problems.iter().filter(|it| it.server() == Some(server));
         of_server.filter_map(|it| Some((super::consequence::rank(it)?, it))).min_by_key(|it| it.0)
     });
-    let last_resort = |condition: String| {
-        let effect = match first {
+    let last_resort = |advice: Advice, words: &'static str| {
+        match failover {
+        None => advice,
+        Some(it) => advice.last(Action::Failover(it), words).say(match first {
             Refusal::TooFewAckers { .. } => {
                 "Commits then wait for fewer replicas or for none, so acknowledged writes can be lost."
             }
             _ => "That can lose acknowledged writes.",
-        };
-        let offer = |it| format!(" {condition}, run `{}`. {effect}", command(it));
-        failover.map(offer).unwrap_or_default()
+        }),
+    }
     };
-    let remedy = match (is_host_up, entry) {
-        (true, Some(_)) => start.trim_end().into(),
-        (true, None) => {
-            format!("Start mysqld on {primary}.{}", last_resort("Only if it cannot start".into()))
+    let advice = match (is_host_up, entry) {
+        (true, Some(_)) => start,
+        (true, None) => last_resort(start, "Only if it cannot start, run {}."),
+        (false, Some((_, problem))) => remedy::of_problem(view, name, problem),
+        (false, None) => {
+            let back = now(Action::BringHostBack, "Bring back the host of SERVER.").on(primary);
+            let advice = match first {
+                Refusal::NoCoverage { restarted, .. } if !restarted.is_empty() => back,
+                Refusal::NoCoverage { .. } | Refusal::WritesMissing { .. } => {
+                    back.or(Action::Repair, "Or bring back the missing semi-sync replica.")
+                }
+                _ => back.say("Or do this for a failover:").then(first.remedy().on(first.server())),
+            };
+            last_resort(
+                advice,
+                "Only if the host of SERVER is permanently lost, and nothing else helps, run {}.",
+            )
         }
-        (false, Some((_, problem))) => remedy::advice(case, problem).text(case, problem),
-        (false, None) => format!(
-            "Bring back the host of {primary}, and start mysqld on {primary}.{}{}",
-            match first {
-                Refusal::NoCoverage { restarted, .. } if !restarted.is_empty() => String::new(),
-                Refusal::NoCoverage { .. } | Refusal::WritesMissing { .. } =>
-                    " Or bring back the missing semi-sync replica.".into(),
-                _ => format!(
-                    " Or do this for a failover: {}",
-                    remedy::fill(first.remedy(), name, first.server())
-                ),
-            },
-            last_resort(format!(
-                "Only if the host of {primary} is permanently lost, and nothing else helps"
-            ))
-        ),
     };
-    Some(advised(Situation::Outage, cause, remedy))
+    Some(advised(Situation::Outage, cause, advice.on(primary)))
 }

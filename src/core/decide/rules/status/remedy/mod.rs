@@ -1,21 +1,15 @@
-//! Chooses the mildest action that works in a cluster's present state. The texts keep their placeholders `CLUSTER` and `SERVER`.
+//! Chooses the mildest action that works in a cluster's present state. It follows from the `Next` on which the leader acts, and has
+//! a command only if that needs an operator.
 
 mod problem;
 mod refusal;
+mod server;
 
 pub use self::{
-    problem::of_problem,
-    refusal::{Remedy, of_refusal},
+    problem::{of_note, of_problem},
+    refusal::of_refusal,
 };
 pub(crate) use self::{
-    problem::{Advice, advice},
-    refusal::{Failover, failover, server_to_start},
+    refusal::{failover, helpful_undrain, server_to_start},
+    server::of_next,
 };
-use crate::model::{ClusterName, ServerName};
-
-/// Replaces the placeholders in one pass, because a name may itself contain one.
-pub fn fill(text: &str, cluster: &ClusterName, server: Option<&ServerName>) -> String {
-    let server = server.map_or("the server", ServerName::as_str);
-    let parts: Vec<String> = text.split("CLUSTER").map(|it| it.replace("SERVER", server)).collect();
-    parts.join(cluster.as_str())
-}

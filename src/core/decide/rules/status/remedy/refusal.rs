@@ -1,5 +1,6 @@
 //! The action for a refusal of the gate.
 
+use super::of_next;
 use crate::{
     decide::{
         case::Case,
@@ -15,97 +16,52 @@ use crate::{
         },
         view::{OperatorRequest, View},
     },
-    model::{Actor, ClusterName, Refusal, ServerName},
+    model::{
+        Actor, ClusterName, Refusal, ServerName,
+        advice::{Action, Advice, Failover},
+    },
 };
 
-/// An action for a refusal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Remedy {
-    /// The refusal ends when this drained server returns to service.
-    Undrain(ServerName),
-    /// The refusal's own remedy.
-    Usual,
-    /// Its own remedy, and then its [last resort](Refusal::last_resort).
-    OrLastResort,
-    /// One of those two, whose `conclave failover` needs these flags for the other refusals too.
-    WithFlags { is_last_resort: bool, flags: String },
-    /// The command of its own remedy would be refused for another reason.
-    OthersFirst,
+/// The remedy of a refusal in the cluster's present state.
+pub fn of_refusal(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice {
+    let advice = Case::of(view, name).and_then(|case| advice(case, refusal));
+    advice.unwrap_or_else(|| refusal.remedy()).on(refusal.server())
 }
 
-impl Remedy {
-    /// The sentences for the operator. `usual` is the refusal's own remedy.
-    pub fn text(&self, refusal: &Refusal, usual: &str) -> String {
-        match (self, refusal.last_resort()) {
-            (Self::Undrain(server), _) => {
-                format!(
-                    "When {server} may return to service, run `conclave undrain CLUSTER {server}`."
-                )
-            }
-            (Self::OrLastResort, Some(last)) => format!("{usual} {last}"),
-            (Self::WithFlags { is_last_resort: true, flags }, Some(last)) => {
-                format!("{usual} {}", with_flags(last, flags))
-            }
-            (Self::WithFlags { flags, .. }, _) => with_flags(usual, flags),
-            (Self::OthersFirst, _) => "Remove the other reasons first.".into(),
-            (Self::Usual | Self::OrLastResort, _) => usual.into(),
-        }
-    }
-}
-
-const FAILOVER: &str = "conclave failover CLUSTER";
-
-fn with_flags(text: &str, flags: &str) -> String {
-    let part =
-        |it: &str| if it.starts_with(FAILOVER) { format!("{FAILOVER}{flags}") } else { it.into() };
-    text.split('`').map(part).collect::<Vec<String>>().join("`")
-}
-
-/// The action for a refusal.
-pub fn of_refusal(view: &View, name: &ClusterName, refusal: &Refusal) -> Remedy {
-    let Some(case) = Case::of(view, name) else { return Remedy::Usual };
+/// `None`: the refusal's own remedy.
+fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     if let Some(server) = helpful_undrain(case, refusal) {
-        return Remedy::Undrain(server.clone());
+        return of_next(case, server, &Next::NeedsOperator(Cause::Drained)).map(|it| it.on(server));
     }
+    let is_of_interval = matches!(refusal, Refusal::LastFailoverInterval { .. });
     if !is_primary_down(case) {
-        return Remedy::Usual;
+        let (primary, next) = (case.cluster.primary()?, tasks::aftercare::of_interval(case));
+        return of_next(case, primary, &next)
+            .filter(|_| is_of_interval && next.goal().is_some())
+            .map(|it| it.on(primary));
     }
-    let is_last_resort = refusal.last_resort().is_some();
-    let is_waived = matches!(
-        refusal,
-        Refusal::LastFailoverInterval { .. } | Refusal::NotAutomatic | Refusal::NoFence { .. }
-    );
-    if is_last_resort && server_to_start(case).is_some() || !is_last_resort && !is_waived {
-        return Remedy::Usual;
+    if let Refusal::NoCandidate { .. } = refusal {
+        let mut all = case.cluster.members.keys();
+        let (server, options) = all.find_map(|it| Some((it, failover(case, Some(it))?)))?;
+        let words = "Or promote SERVER in spite of the reason against it: {}.";
+        return Some(refusal.remedy().or(Action::Promote(options), words).on(server));
     }
-    match failover(case) {
-        None => Remedy::OrLastResort,
-        Some(it) if it.accepts_loss && is_waived => Remedy::OthersFirst,
-        Some(it) => Remedy::WithFlags { is_last_resort, flags: it.flags() },
-    }
-}
-
-/// The options of a `conclave failover`.
-#[derive(Clone, Copy)]
-pub(crate) struct Failover {
-    ignores_interval: bool,
-    pub asserts_death: bool,
-    pub accepts_loss: bool,
-}
-
-impl Failover {
-    pub(crate) fn flags(self) -> String {
-        let flags = [
-            (self.ignores_interval, " --ignore-last-failover"),
-            (self.asserts_death, " --old-primary-is-dead"),
-            (self.accepts_loss, " --accept-loss"),
-        ];
-        flags.into_iter().filter(|it| it.0).map(|it| it.1).collect()
-    }
+    let is_waived =
+        is_of_interval || matches!(refusal, Refusal::NotAutomatic | Refusal::NoFence { .. });
+    let advice = match refusal.last_resort() {
+        Some(last) if server_to_start(case).is_none() => refusal.remedy().then(last),
+        None if is_waived => refusal.remedy(),
+        Some(_) | None => return None,
+    };
+    Some(match failover(case, None) {
+        None => advice,
+        Some(it) if it.accepts_loss && is_waived => "Remove the other reasons first.".into(),
+        Some(it) => advice.with_options(Action::Failover(it)),
+    })
 }
 
 /// The mildest `conclave failover` that the gate would accept. `None`: no flag is enough.
-pub(crate) fn failover(case: Case<'_>) -> Option<Failover> {
+pub(crate) fn failover(case: Case<'_>, wanted: Option<&ServerName>) -> Option<Failover> {
     let Case { view, cluster, .. } = case;
     let ignores_interval = crate::decide::rules::failover::interval::left_ms(view, cluster) > 0;
     let is_accepted = |it: &Failover| {
@@ -114,7 +70,7 @@ pub(crate) fn failover(case: Case<'_>) -> Option<Failover> {
             asserted_dead: it.asserts_death,
             accepts_loss: it.accepts_loss,
             switchover: None,
-            ..OperatorRequest::switchover(Actor::Group, None)
+            ..OperatorRequest::switchover(Actor::Group, wanted.cloned())
         };
         // The command asks for fresh votes.
         let refusals = request::refusals(view, &cluster.definition.name, Some(&request));
@@ -140,7 +96,7 @@ pub(crate) fn server_to_start(case: Case<'_>) -> Option<&ServerName> {
             && !matches!(
                 tasks::of_server(case, it),
                 Next::Retry(_)
-                    | Next::Wait(Awaited::Attempt | Awaited::Primary | Awaited::OtherServer)
+                    | Next::Wait(Awaited::Attempt | Awaited::Primary | Awaited::OtherServer, _)
                     | Next::NeedsOperator(Cause::Drained)
             )
     })
@@ -163,7 +119,7 @@ fn is_primary_down(case: Case<'_>) -> bool {
 }
 
 /// A drained server without which the refusal would not apply. An undrain that also vouches for rows is not offered.
-fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&'a ServerName> {
+pub(crate) fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&'a ServerName> {
     let is_of_servers =
         matches!(refusal, Refusal::TooFewAckers { .. } | Refusal::NoCandidate { .. });
     let drained = case.cluster.members.iter().filter(|(name, it)| {

@@ -1,0 +1,183 @@
+//! Puts a [`Next`] into words.
+
+use crate::{
+    decide::{
+        case::Case,
+        rules::{
+            repair::{rejoin, tasks},
+            server::{
+                ackers, hosts, member,
+                next::{Awaited, Cause, Next},
+            },
+        },
+    },
+    model::{
+        Discard, Micros, Problem, ServerName,
+        advice::{Action, Advice, Failover, Goal, chosen, now, wait},
+    },
+};
+
+/// `None`: the remedy is that of the server's problem.
+pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Advice> {
+    if let Next::NeedsOperator(cause) = next {
+        return of_cause(case, server, *cause);
+    }
+    let goal = match next.goal()? {
+        Goal::Replicate if !member::is_member(case.cluster, server) => Goal::Rejoin,
+        goal => goal,
+    };
+    let once = |event: &str| {
+        now(Action::Wait(goal), format!("The managers {} once {event}.", goal.row().2))
+    };
+    Some(match next {
+        Next::Wait(Awaited::Attempt, _) => once("the new primary is in place"),
+        Next::Wait(Awaited::Votes, _) => now(Action::Wait(goal), "The managers fail over if a majority confirms that SERVER is down.")
+            .or(Action::Repair, "If it runs, check the network, max_connections, and the managers' MySQL account and password."),
+        _ if goal == Goal::Failover => wait(goal),
+        Next::Wait(Awaited::Primary, _) if case.cluster.is_primary(server) => once("the primary takes writes"),
+        Next::Wait(Awaited::Healing, _) => once("every server replicates").say("No command is needed."),
+        _ if hosts::is_silent(case, server) => now(Action::BringHostBack, "Bring the host of SERVER back.")
+            .and(Action::Wait(goal), "The managers then take SERVER back without a command."),
+        Next::Retry(_) if rejoin::awaits_consent(case, server) => of_request(case, server, None)?,
+        Next::Retry(_) => "Remove the cause of the failed repair task on SERVER.".into(),
+        Next::Wait(Awaited::Primary, _) => once("the primary takes writes"),
+        Next::Wait(Awaited::OtherServer, _) => once("another server answers"),
+        Next::Wait(Awaited::Start, _) => now(
+            Action::Wait(goal),
+            "mysqld is starting on SERVER, and its crash recovery can take long. No command is needed. Its error log shows the progress.",
+        ),
+        // An SSH session outlasts its host by some seconds.
+        _ if case.facts(server).is_none() && !matches!(goal, Goal::Check | Goal::Copy) => {
+            once("its host answers").say("No command is needed.")
+        }
+        _ => wait(goal),
+    })
+}
+
+fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice> {
+    let start_replica = || Action::Sql("START REPLICA".into());
+    Some(match cause {
+        Cause::NotOwn | Cause::ByHand => return None,
+        Cause::NoRequest | Cause::CopyRefused => return of_request(case, server, None),
+        Cause::Paused => {
+            now(Action::Resume, "The managers wait while the cluster is paused. Run {}.")
+        }
+        Cause::Drained => now(Action::Undrain, "When SERVER may return to service, run {}."),
+        Cause::Stopped => Problem::Stopped { server: server.clone() }.remedy(),
+        Cause::Down if hosts::is_silent(case, server) => now(
+            Action::BringHostBack,
+            "The host of SERVER does not answer either. Bring that host back.",
+        ),
+        Cause::Down => now(Action::StartMysqld, "Start mysqld on SERVER.").or(
+            Action::Repair,
+            "If it runs, check the network and the managers' MySQL account and password.",
+        ),
+        Cause::Unheard => Advice::from(
+            "A replica receives from SERVER, so its mysqld runs. Check the network, max_connections, and the managers' MySQL \
+             account and password.",
+        ),
+        Cause::CutOff => {
+            now(Action::RepairNetwork, "Repair the network between SERVER and its source.")
+        }
+        Cause::ThreadsStopped => now(start_replica(), "Run {} on SERVER."),
+        Cause::RelayLog => chosen(
+            Action::Sql("STOP REPLICA; RESET REPLICA; START REPLICA".into()),
+            "If a crash has damaged the relay log, run {} on SERVER. It then fetches those transactions again.",
+        ),
+        Cause::ApplierError => {
+            let repair = now(
+                start_replica(),
+                "Remove the cause of the applier's error, and run {} on SERVER.",
+            );
+            match refusal(case, server, Discard::All) {
+                Some(_) => repair,
+                None => repair.or(
+                    Action::Rejoin(Discard::All),
+                    "If its rows differ from the primary's, {} replaces its data with a copy of a healthy server.",
+                ),
+            }
+        }
+        Cause::Rotation => now(
+            Action::KillMysqld,
+            "The managers' own transaction has not released the sessions, and no replica has received anything for 30 s. A \
+             rotation of the binlog blocks them. Kill mysqld on SERVER with SIGKILL, and the managers fail over.",
+        ),
+        Cause::DeadEnd => now(
+            Action::Abandon,
+            "The new primary is down too, and no server can replace it while this failover runs. Run {}, and then follow status.",
+        ),
+        Cause::Uncompared if case.cluster.is_primary(server) => now(Action::Verify, "Run {}.")
+            .or(Action::Repair, "If the rows differ, switch over to a server that has not crashed.")
+            .or(Action::Accept, "If you have checked the rows yourself, run {}."),
+        Cause::Uncompared => return None,
+        Cause::Interval => {
+            now(Action::EndInterval, "If you know why the last primary failed, run {}.")
+        }
+    })
+}
+
+fn refusal(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<String> {
+    let plan = rejoin::plan(case.view, &case.cluster.definition.name, server, discard);
+    plan.refusals.into_iter().next()
+}
+
+/// The mildest `conclave rejoin` that the managers would accept. `None`: the problem's own remedy has it, and says more.
+pub(super) fn of_request(
+    case: Case<'_>,
+    server: &ServerName,
+    problem: Option<&Problem>,
+) -> Option<Advice> {
+    let is_down = case.facts(server).is_none();
+    if hosts::is_silent(case, server)
+        || is_down && !case.cluster.definition.server(server).is_some_and(member::can_start)
+    {
+        return of_cause(case, server, Cause::Down);
+    }
+    let mut discards = [Discard::Nothing, Discard::Proved, Discard::All].into_iter();
+    let Some(discard) = discards.find(|it| refusal(case, server, *it).is_none()) else {
+        let why = refusal(case, server, Discard::All)?;
+        let advice = Advice::from("First remove the reason against a rejoin:").quote(why + ".");
+        return Some(advice).filter(|_| !matches!(problem, Some(Problem::Errant { .. })));
+    };
+    let action = Action::Rejoin(discard);
+    let says_more = |it: &Problem| {
+        matches!(it, Problem::Errant { .. }) || it.remedy().actions().any(|it| *it == action)
+    };
+    let words = match discard {
+        _ if problem.is_some_and(says_more) => return None,
+        Discard::Nothing if is_down => "Run {}. It starts mysqld.",
+        Discard::Nothing => "Run {}.",
+        Discard::Proved => {
+            "Run {}. It replaces the data of SERVER with a copy, and discards no acknowledged write."
+        }
+        Discard::All => "Back SERVER up, then run {}.",
+    };
+    Some(now(action, words))
+}
+
+/// Commits wait, so the advice is that for the acker which can return soonest. Giving up semi-sync is offered only without one.
+pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
+    if ackers::are_cut_off(case, Micros(0)) {
+        let repair =
+            now(Action::RepairNetwork, "Repair the network between SERVER and its replicas.");
+        let failover = Action::Failover(Failover::PLAIN);
+        return Some(repair.or(failover, "If that takes too long, run {}."));
+    }
+    let of_acker = |server: &ServerName| {
+        let next = tasks::of_server(case, server);
+        let advice = of_next(case, server, &next).filter(|_| !hosts::is_silent(case, server))?;
+        let rank = match next {
+            Next::Retry(_) | Next::Wait(Awaited::Primary | Awaited::OtherServer, _) => return None,
+            Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) if !advice.has_command() => {
+                return None;
+            }
+            Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) => 2,
+            Next::NeedsOperator(_) => 1,
+            _ => 0,
+        };
+        Some((rank, advice.on(server)))
+    };
+    let ackers = case.cluster.definition.ackers_of(case.cluster.primary()?);
+    let missing = ackers.iter().filter(|it| !ackers::acknowledges(case, it));
+    missing.filter_map(of_acker).min_by_key(|it| it.0).map(|it| it.1)
+}
