@@ -9,7 +9,7 @@ use super::{
     job::{self, Job},
     print::{self, Paint},
     reach::{Reach, caller, print_json, read, tell},
-    stored::{self, has_cluster, send, send_with},
+    stored::{self, has_cluster, send_with},
 };
 use crate::{
     api::{
@@ -31,8 +31,8 @@ pub enum Command {
     /// changes the primary. The managers refuse a change that would make a failover unsafe, such as
     /// removing the primary or a semi-sync replica that they rely on.
     ///
-    /// The command prints each difference. A replication account of conclave cluster harden, and a server
-    /// of conclave server add, stay although the file lacks them.
+    /// The command prints each difference. The changes of other commands, such as conclave set,
+    /// cluster harden and server add, stay unless you have edited the same key in the file.
     #[command(
         verbatim_doc_comment,
         after_help = "\
@@ -118,13 +118,15 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
                 replaces,
                 overwrite,
                 based_on: shown_version(&file),
+                is_file: true,
                 ..Default::default()
             };
             apply(reach, &file, (check, dry_run), terms).await
         }
         Command::Apply { file: None, check, dry_run, replaces, import, .. } => {
             let Some(made) = import::run(&import, check || dry_run).await? else { return Ok(0) };
-            send(reach, &made.definition, replaces).await?;
+            let terms = ClusterApplyRequest { replaces, is_file: true, ..Default::default() };
+            send_with(reach, &made.definition, terms).await?;
             print!("{}", made.then);
             Ok(0)
         }
@@ -181,8 +183,7 @@ async fn apply(
         );
         return Ok(0);
     }
-    let known =
-        if terms.overwrite { u64::MAX } else { terms.replaces.max(terms.based_on).unwrap_or(0) };
+    let known = if terms.overwrite { u64::MAX } else { terms.based_on.unwrap_or(0) };
     let argument = &serde_json::to_string(&(&definition, known)).map_err(Failure::refused)?;
     let plan = Job { argument, ..Job::new(reach, name.as_str(), JobKind::Apply) }.plan().await;
     plan.iter()

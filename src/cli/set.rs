@@ -10,7 +10,7 @@ use crate::{
 ///
 /// The keys are those of conclave cluster show. A key of [policy] needs no prefix, and a server's key
 /// is server.NAME.KEY. An empty value restores the default. The managers check the change as in
-/// conclave cluster apply. Make the change in your cluster file too, or its next apply undoes it.
+/// conclave cluster apply. A later apply of an older cluster file keeps the change.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

@@ -35,9 +35,13 @@ fn changes_nothing(group: &GroupState, command: &Command) -> bool {
     is_taken && before == after
 }
 
-/// The newest version of the configuration that the request's author has seen.
-pub(super) fn known_version(ask: &ClusterApplyRequest) -> u64 {
-    if ask.overwrite { u64::MAX } else { ask.replaces.max(ask.based_on).unwrap_or(0) }
+/// The newest version of the configuration that a file's author has seen. `None`: a command has changed the configuration in force.
+fn known_version(ask: &ClusterApplyRequest) -> Option<u64> {
+    match (ask.overwrite, ask.is_file, ask.replaces) {
+        (true, _, _) => Some(u64::MAX),
+        (false, false, Some(_)) => None,
+        (false, _, _) => Some(ask.based_on.unwrap_or(0)),
+    }
 }
 
 impl<D: ManagerHandle> Service<D> {
@@ -111,25 +115,26 @@ impl<D: ManagerHandle> Service<D> {
         let mut warnings = advice::on_definition(&definition);
         warnings.extend(self.refuse_exposed_passwords(&mut definition).await?);
         let (name, group) = (definition.name.clone(), self.handle.group());
-        let mut amendments = Vec::new();
-        if let Some(cluster) = group.get(&name) {
-            let merged = routine::merge(cluster, definition, known_version(&ask));
+        let (mut amendments, mut settled) = (Vec::new(), None);
+        if let Some((cluster, known)) = group.get(&name).zip(known_version(&ask)) {
+            let merged = routine::merge(cluster, definition, known)
+                .map_err(ApiError::failed_precondition)?;
             definition = merged.definition;
+            settled =
+                (group.format >= GroupState::OUTLASTS_QUIET).then_some(merged.settled_changes);
             warnings.extend(
                 merged
                     .kept
                     .into_iter()
                     .map(|it| format!("{it}; --overwrite applies the file as it is")),
             );
-            amendments = match ask.adds.as_str() {
-                "" => merged.settled.into_iter().map(|it| (it, None)).collect(),
-                added => vec![(
-                    added.into(),
-                    Some(Amendment { after: cluster.version, former_account: None }),
-                )],
-            };
-            amendments.retain(|(server, _)| definition.server(server).is_some());
+            amendments.extend(merged.settled.into_iter().map(|it| (it, None)));
         }
+        if let Some(cluster) = group.get(&name).filter(|_| !ask.adds.is_empty()) {
+            let amendment = Amendment { after: cluster.version, former_account: None };
+            amendments = vec![(ServerName::from(ask.adds.as_str()), Some(amendment))];
+        }
+        amendments.retain(|(server, _)| definition.server(server).is_some());
         let (definition, has_read_inheritance) =
             (Box::new(definition), !ask.inheritance.is_empty());
         let command = if has_read_inheritance {
@@ -141,6 +146,8 @@ impl<D: ManagerHandle> Service<D> {
                 })?;
             self.has_format(GroupState::OUTLASTS_QUIET).await;
             Command::Restore { definition, inheritance }
+        } else if let Some(settled) = settled {
+            Command::ApplyFile { definition, replaces: ask.replaces, actor: asker.actor(), settled }
         } else {
             Command::ApplyDefinition { definition, replaces: ask.replaces, actor: asker.actor() }
         };

@@ -1,6 +1,7 @@
 //! What operators define: a database cluster, its servers, rules and thresholds. Replicated, so it
 //! names accounts and never holds a secret.
 
+mod change;
 mod format;
 mod key;
 mod mistakes;
@@ -12,6 +13,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::change::KeyChange;
+pub(crate) use self::change::Tree;
 pub use self::key::{KeyKind, PolicyKey};
 pub use self::mode::Mode;
 pub use self::policy::{

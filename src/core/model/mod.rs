@@ -76,12 +76,13 @@ pub use ballot::majority;
 pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
 pub use blocker::{Blocker, LoginFault};
 pub use channel::{Channel, ChannelChange, ChannelSettings, Source};
+pub(crate) use definition::Tree;
 pub use definition::{
     BinlogServer, ClusterDefinition, DeadAckerPolicy, ErrantPolicy, LastAckerPolicy, Mode,
     PingType, Policy, PromotedPolicy, PromotionRule, RestartPolicy, ServerDefinition, SshTarget,
     StallPolicy, Vip,
 };
-pub use definition::{KeyKind, PolicyKey};
+pub use definition::{KeyChange, KeyKind, PolicyKey};
 pub use durability::{Durability, LogSync};
 pub use endpoint::{Endpoint, Publication};
 pub use extra::{

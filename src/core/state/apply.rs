@@ -12,7 +12,18 @@ impl GroupState {
         let (clock_ms, format) = (self.clock_ms, self.format);
         match command {
             Command::ApplyDefinition { definition, replaces, actor: _ } => {
-                self.apply_definition(*definition, replaces)
+                let former = self.get(&definition.name).map(|it| it.definition.clone());
+                let reply = self.apply_definition(*definition, replaces)?;
+                if let Some(former) = former {
+                    self.cluster_mut(&former.name)?.note_changes(&former);
+                }
+                Ok(reply)
+            }
+            Command::ApplyFile { definition, replaces, actor: _, settled } => {
+                let name = definition.name.clone();
+                let reply = self.apply_definition(*definition, replaces)?;
+                self.cluster_mut(&name)?.settle_changes(&settled);
+                Ok(reply)
             }
             Command::Restore { definition, inheritance } => {
                 let (name, is_new) =

@@ -174,6 +174,9 @@ pub struct ClusterState {
     pub definition: ClusterDefinition,
     /// Rises with each applied definition.
     pub version: u64,
+    /// The keys that commands have changed, the oldest change first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<crate::model::KeyChange>,
     /// Rises with each attempt.
     pub epoch: Epoch,
     /// Who may acknowledge writes. Empty: no primary adopted yet. More than one only between
@@ -258,6 +261,7 @@ impl ClusterState {
             identities: BTreeMap::new(),
             definition,
             version: 1,
+            changes: Vec::new(),
             epoch: Epoch(0),
             primary_terms: Vec::new(),
             pause: None,

@@ -36,6 +36,17 @@ pub enum Command {
         /// Who.
         actor: Actor,
     },
+    /// Applies an operator's cluster file. Unlike a command's change, it adds nothing to [`super::ClusterState::changes`].
+    ApplyFile {
+        /// The file, merged with the changes that stay.
+        definition: Box<ClusterDefinition>,
+        /// The version that it replaces; `None`: any.
+        replaces: Option<u64>,
+        /// Who.
+        actor: Actor,
+        /// The version and the key of each change that the file has, or overrides.
+        settled: Vec<(u64, Vec<String>)>,
+    },
     /// Defines a cluster that a lost group has managed. A cluster that exists keeps its own record.
     Restore {
         /// The definition.
@@ -564,9 +575,9 @@ impl Command {
     /// The cluster that the command changes; `None`: it changes the group.
     pub fn cluster(&self) -> Option<&ClusterName> {
         match self {
-            Command::ApplyDefinition { definition, .. } | Command::Restore { definition, .. } => {
-                Some(&definition.name)
-            }
+            Command::ApplyDefinition { definition, .. }
+            | Command::ApplyFile { definition, .. }
+            | Command::Restore { definition, .. } => Some(&definition.name),
             Command::RemoveCluster { cluster }
             | Command::TakeOver { cluster, .. }
             | Command::Pause { cluster, .. }
@@ -629,6 +640,9 @@ impl Command {
             Command::ApplyDefinition { definition, .. } => {
                 definition.format().max(GroupState::SUPPORTED)
             }
+            Command::ApplyFile { definition, .. } => {
+                definition.format().max(GroupState::OUTLASTS_QUIET)
+            }
             Command::Verify { change, .. } if change.names_more_omissions() => {
                 GroupState::OUTLASTS_QUIET
             }
@@ -685,6 +699,7 @@ impl Command {
     pub fn code(&self) -> &'static str {
         match self {
             Command::ApplyDefinition { .. } => "apply_definition",
+            Command::ApplyFile { .. } => "apply_file",
             Command::Restore { .. } => "restore",
             Command::RemoveCluster { .. } => "remove_cluster",
             Command::TakeOver { .. } => "take_over",

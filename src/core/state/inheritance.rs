@@ -25,6 +25,8 @@ pub struct Inheritance {
     attempts: Archive,
     accepted: GtidSet,
     locks: BTreeMap<ServerName, BTreeSet<ServerName>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    changes: Vec<crate::model::KeyChange>,
 }
 
 impl Inheritance {
@@ -66,6 +68,7 @@ impl Inheritance {
             pause_ends_ms: cluster.pause_ends_ms,
             accepted: cluster.accepted,
             locks: cluster.locks,
+            changes: cluster.changes,
         }
     }
 }
@@ -127,7 +130,11 @@ impl ClusterState {
             attempts,
             accepted,
             locks,
+            mut changes,
         } = earlier;
+        // The versions of a restored cluster begin again.
+        changes.iter_mut().for_each(|it| it.version = it.version.min(self.version));
+        self.changes = changes;
         self.identities = identities;
         (self.pause, self.pause_ends_ms, self.accepted, self.locks) =
             (pause, pause_ends_ms, accepted, locks);

@@ -8,6 +8,7 @@ mod alert;
 mod apply;
 mod attempt;
 mod by_hand;
+mod changes;
 mod cluster;
 mod command;
 mod comparison;

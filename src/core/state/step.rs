@@ -195,11 +195,13 @@ impl ClusterState {
             // The definition follows the link, never the other way round: an account that is defined and
             // not used could be locked in vain.
             StepKind::Relink { account: Some(account), .. } => {
+                let former = self.definition.clone();
                 let mut servers = self.definition.servers.iter_mut();
                 let defined = servers.find(|server| server.name == *target);
                 if let Some(server) = defined.filter(|it| it.replication_account != *account) {
                     server.replication_account.clone_from(account);
                     self.version += 1;
+                    self.note_changes(&former);
                 }
             }
             _ => {}

@@ -608,6 +608,12 @@ fn interval_and_restore(story: &mut Story) {
     story.fail_over();
     story.put("note_interval", json!({"passed_ms": 480 * 60_000}));
     story.define(story.definition("quorum", json!({"last_failover_minutes": 600})));
+
+    // A file takes that change over, and a command makes another one.
+    let definition = story.definition("quorum", json!({"last_failover_minutes": 600}));
+    let settled = json!([[2, ["policy", "last_failover_minutes"]]]);
+    story.put("apply_file", json!({"definition": definition, "actor": ann(), "settled": settled}));
+    story.define(story.definition("quorum", json!({"last_failover_minutes": 600, "heal": true})));
 }
 
 /// Each number of the policy with its format, its least value and its greatest value.

@@ -546,6 +546,7 @@ fn told(command: &Command) -> String {
         | Command::LearnTraits { .. }
         | Command::Resume { .. }
         | Command::ApplyDefinition { .. }
+        | Command::ApplyFile { .. }
         | Command::RemoveCluster { .. }
         | Command::TakeOver { .. }
         | Command::Adopt { .. }

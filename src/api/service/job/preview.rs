@@ -40,7 +40,7 @@ impl<D: ManagerHandle> Service<D> {
             serde_json::from_slice(argument.as_bytes()).map_err(|it| it.to_string())?;
         let group = self.handle.group();
         let cluster = group.cluster(name).map_err(|it| it.to_string())?;
-        let merged = routine::merge(cluster, definition, known);
+        let merged = routine::merge(cluster, definition, known)?;
         let lines = config::difference::between(&cluster.definition, &merged.definition);
         Ok(JobDocument { lines, notes: merged.kept, ..Default::default() })
     }

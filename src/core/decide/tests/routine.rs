@@ -21,10 +21,10 @@ fn old_cluster_file_keeps_the_changes_of_commands_and_a_newer_one_overrides_them
     let mut file = definition(2);
     file.servers[1].replication_account = "shared".into();
 
-    let merged = routine::merge(group.cluster(), file.clone(), 0);
+    let merged = routine::merge(group.cluster(), file.clone(), 0).unwrap();
     assert_eq!(merged.definition.servers, group.cluster().definition.servers);
     assert_eq!((merged.kept.len(), merged.settled), (2, vec![]));
-    let merged = routine::merge(group.cluster(), file.clone(), 2);
+    let merged = routine::merge(group.cluster(), file.clone(), 2).unwrap();
     assert_eq!((merged.definition, merged.settled), (file, vec![name(2), name(3)]));
 }
 

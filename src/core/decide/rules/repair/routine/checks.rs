@@ -1,4 +1,4 @@
-//! The checks before a routine, a drain, and a new cluster file.
+//! The checks before a routine and a drain.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +11,7 @@ use crate::{
         },
         view::View,
     },
-    model::{Applier, ClusterDefinition, ClusterName, Receiver, ServerFacts, ServerName},
-    state::ClusterState,
+    model::{Applier, ClusterName, Receiver, ServerFacts, ServerName},
 };
 
 /// The reasons against a routine that changes every server.
@@ -132,43 +131,4 @@ pub fn drain_ends_protection(
     let has_ackers =
         candidates.any(|new| others().filter(|it| it.acker && it.name != new.name).count() >= acks);
     (!has_ackers).then(|| "a new primary would have too few semi-sync replicas".into())
-}
-
-/// A cluster file together with the changes that commands have made since it was written.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Merged {
-    /// The configuration to apply.
-    pub definition: ClusterDefinition,
-    /// A sentence for each change that the file lacks, and that stays.
-    pub kept: Vec<String>,
-    /// The servers whose amendment the file has, or overrides.
-    pub settled: Vec<ServerName>,
-}
-
-/// `known` is the version of the configuration that the file's author has seen.
-pub fn merge(cluster: &ClusterState, definition: ClusterDefinition, known: u64) -> Merged {
-    let mut out = Merged { definition, kept: Vec::new(), settled: Vec::new() };
-    for stored in &cluster.definition.servers {
-        let name = &stored.name;
-        let Some(amendment) = cluster.members.get(name).and_then(|it| it.amendment.as_ref()) else {
-            continue;
-        };
-        let entry = out.definition.servers.iter_mut().find(|it| it.name == *name);
-        match (entry, &amendment.former_account) {
-            _ if known > amendment.after => out.settled.push(name.clone()),
-            (Some(entry), Some(former)) if entry.replication_account == *former => {
-                entry.replication_account.clone_from(&stored.replication_account);
-                out.kept.extend((stored.replication_account != *former).then(|| format!(
-                    "{name} keeps the replication account {}, which conclave cluster harden has made; the file has {former}",
-                    stored.replication_account
-                )));
-            }
-            (None, None) => {
-                out.definition.servers.push(stored.clone());
-                out.kept.push(format!("{name} stays in the cluster: conclave server add has added it, and the file lacks it"));
-            }
-            (_, _) => out.settled.push(name.clone()),
-        }
-    }
-    out
 }

@@ -8,6 +8,7 @@ mod drill;
 mod hardening;
 mod item;
 mod joining;
+mod merge;
 mod plan;
 pub mod routes;
 mod turn;
@@ -15,6 +16,7 @@ mod turn;
 use self::turn::{Turn, Verdict};
 pub use self::{
     checks::*,
+    merge::{Merged, merge},
     plan::{Findings, Rotated, plan},
 };
 use crate::{
