@@ -1,6 +1,9 @@
 //! Checks whether MHA or another group manages a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use conclave_core::{
     decide::view::place,
@@ -11,7 +14,7 @@ use conclave_core::{
         durations::{CLAIM_CHECK, LOCK_CHECK, STRETCHED_LOCK_CHECK, UNMARKED_CLAIM_CHECK},
     },
     ports::{Clock, Place, PortError},
-    state::ClusterState,
+    state::{ClusterState, GroupState},
 };
 use futures::future::join_all;
 
@@ -164,6 +167,8 @@ impl Supervisor {
     /// Checks whether another group has taken the cluster over. The newest mark on any server counts.
     pub(super) async fn claims(&self, state: &State, cluster: &ClusterName) {
         let mut known: Option<Claim> = None;
+        // The generation of a marker that the servers had before this group managed them.
+        let mut inherited = 0;
         for round in 0_usize.. {
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
@@ -180,20 +185,43 @@ impl Supervisor {
             });
             let found = join_all(asked).await.into_iter().filter_map(Result::ok).flatten();
             known = known.into_iter().chain(found).max_by_key(|claim| claim.generation);
+            if round == 0 && agreed.primary().is_none() {
+                inherited = known.as_ref().map_or(0, |claim| claim.generation);
+            }
             drop(group);
             // The mark may be this group's own, from a takeover that was agreed meanwhile.
             let group = state.borrow().clone();
             let Some(agreed) = group.clusters.get(cluster) else { return };
             let ours = agreed.epoch.generation();
-            let other = known.as_ref().filter(|claim| claim.generation > ours);
-            self.live.saw_claim(cluster, other.map(Claim::to_string), SystemClock.now());
+            // A restored group changes no server before its own take-over, which outdates every marker.
+            let other =
+                known.as_ref().filter(|it| it.generation > ours && !agreed.awaits_take_over);
+            let is_successor = other.is_some_and(|it| {
+                it.generation > inherited
+                    && self.node.group().is_some_and(|own| own.to_string() != it.group)
+            });
+            self.live.saw_claim(
+                cluster,
+                other.map(Claim::to_string),
+                is_successor,
+                SystemClock.now(),
+            );
+            let (is_claimed, mut changes) = (other.is_some(), state.clone());
+            let is_later = |group: &Arc<GroupState>| {
+                group.get(cluster).is_none_or(|it| it.epoch.generation() > ours)
+            };
+            let takes_over = async { changes.wait_for(is_later).await.is_ok() };
             let is_unmarked =
                 self.is_leader() && known.as_ref().map_or(0, |claim| claim.generation) < ours;
             if is_unmarked {
                 Box::pin(self.mark(agreed)).await;
             }
             drop(group);
-            self.pace.routine(if is_unmarked { UNMARKED_CLAIM_CHECK } else { CLAIM_CHECK }).await;
+            let pause = if is_unmarked { UNMARKED_CLAIM_CHECK } else { CLAIM_CHECK };
+            tokio::select! {
+                () = self.pace.routine(pause) => {}
+                true = takes_over, if is_claimed => {}
+            }
         }
     }
 

@@ -291,3 +291,21 @@ fn watching_group_finds_the_new_primary_once_the_cluster_is_applied_again() {
     stand::wait("the second group to find db2", || second.cluster(&group)["primary"] == "db2");
     assert_eq!(stand::writable(&lab), ["db2"]);
 }
+
+#[test]
+fn new_group_does_not_take_its_predecessors_marker_for_a_successors() {
+    let lab = stand::lab();
+    let mut group = stand::group(&lab, &[]);
+    let export = group.dir().join("export.json").display().to_string();
+    group.expect("client", &["cluster", "take-over", "app1", "--yes"]).unwrap();
+    group.expect("client", &["group", "export", &export]).unwrap();
+    group.names().iter().for_each(|name| group.kill(name).unwrap());
+    let heirs = Heirs::start(&lab, &group);
+    stand::wait("the new managers", || heirs.say(&group, &["status"]).0 == Some(2));
+    stand::wait("the take-over", || heirs.rebuild(&group, &export).0 == Some(0));
+    stand::wait("a healthy cluster", || {
+        let cluster = heirs.cluster(&group);
+        assert!(!cluster.to_string().contains("taken over the cluster"), "{cluster:#}");
+        is_healthy(&cluster)
+    });
+}

@@ -385,14 +385,20 @@ impl Live {
         }
     }
 
-    /// Records which group has taken the cluster over from this one; `None`: no group has.
-    pub fn saw_claim(&self, cluster: &ClusterName, by: Option<String>, now: Mono) {
+    /// Records the marker of a later generation than this group's. `is_successor`: its group came after this one.
+    pub fn saw_claim(
+        &self,
+        cluster: &ClusterName,
+        by: Option<String>,
+        is_successor: bool,
+        now: Mono,
+    ) {
         let mut inner = self.lock(now);
         if std::mem::replace(&mut inner.signals(cluster).claimed, by.clone()) != by {
             inner.touch(cluster);
         }
         inner.observer.notes(cluster, now).rival = inner.rival(cluster);
-        inner.observer.notes(cluster, now).is_taken_over = by.is_some();
+        inner.observer.notes(cluster, now).is_taken_over = is_successor;
     }
 
     /// Whether another group has taken the cluster over.

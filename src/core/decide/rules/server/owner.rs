@@ -43,8 +43,9 @@ pub fn cede(case: Case<'_>) -> Option<Move> {
 }
 
 /// The only problem of a group that a later group has replaced. Its record is out of date, so every other remedy could harm the
-/// cluster.
+/// cluster. A group without a primary on record has never managed the cluster, so the marker may be its predecessor's.
 pub(crate) fn replaced(case: Case<'_>) -> Option<Problem> {
-    let who = case.seen.rival.clone().filter(|_| case.seen.is_taken_over)?;
+    let is_replaced = case.seen.is_taken_over && case.cluster.primary().is_some();
+    let who = case.seen.rival.clone().filter(|_| is_replaced)?;
     Some(Problem::Replaced { who })
 }
