@@ -159,6 +159,14 @@ pub struct StatusDocument {
     pub clusters: Vec<ClusterDocument>,
 }
 
+impl StatusDocument {
+    /// Why no leader with a majority stands behind this document.
+    pub fn lack_of_majority(&self) -> Option<&str> {
+        let cause = self.group.headline.as_ref().map(|it| it.cause.as_str());
+        (!self.is_complete).then_some(self.notice.as_str()).or(cause)
+    }
+}
+
 /// The group of managers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupDocument {
@@ -168,6 +176,9 @@ pub struct GroupDocument {
     pub health: Health,
     /// The group's problems, one sentence each.
     pub warnings: Vec<String>,
+    /// The cause and the remedy if the answering manager has no majority. The cause is also among `warnings`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub headline: Option<Headline>,
     /// The leader, if one is known.
     pub leader: Option<u64>,
     /// The Raft term.
@@ -254,7 +265,7 @@ pub struct ProblemDocument {
 }
 
 /// The expected result if a given fault happened now.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ForecastDocument {
     /// The fault, as a clause that follows "if".
     pub fault: String,
@@ -280,6 +291,9 @@ pub struct ForecastDocument {
     /// Whether that server is applying one long transaction or DDL statement, whose rest `catch_up_ms` cannot count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_catch_up_open: bool,
+    /// The leader did not answer, so a failover is neither promised nor ruled out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unknown: bool,
 }
 
 pub use headline::{Headline, ProtectionDocument, Situation, WayBackDocument};
@@ -384,7 +398,7 @@ pub struct ClusterDocument {
     /// The repair tasks: steps outside a failover or switchover.
     #[serde(rename = "chores")]
     pub repairs: Vec<StepDocument>,
-    /// The expected result of each kind of fault, if it happened now.
+    /// The expected result of each kind of fault, if it happened now. While the primary is down, each describes the present failover.
     pub forecasts: Vec<ForecastDocument>,
 }
 
@@ -446,7 +460,7 @@ pub struct ServerDocument {
     pub read_only: Option<bool>,
     /// `@@super_read_only`.
     pub super_read_only: Option<bool>,
-    /// `Seconds_Behind_Source`.
+    /// The greatest `Seconds_Behind_Source` of the server and its relays; missing: not known, as behind a relay that has stopped.
     pub lag_s: Option<u64>,
     /// `SOURCE_DELAY`, in seconds; missing: the server is no delayed replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -298,8 +298,11 @@ impl Findings {
             let problems = problem::list(view, cluster);
             let is_down = problems.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }));
             let refusals =
-                if is_down { request::refusals(view, cluster, None) } else { Vec::new() };
-            Self { problems, forecasts: forecast::list(view, cluster), refusals, ..Self::default() }
+                if is_down { once(request::refusals(view, cluster, None)) } else { Vec::new() };
+            let forecasts = forecast::list(view, cluster);
+            let forecasts =
+                if is_down { forecast::of_outage(forecasts, &refusals) } else { forecasts };
+            Self { problems, forecasts, refusals, ..Self::default() }
         })
     }
 

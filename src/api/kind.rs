@@ -224,6 +224,8 @@ coded! {
         LeaderStalled = "gate.leader_stalled",
         /// Too few managers would be left.
         NoMajority = "gate.no_majority",
+        /// No leader with a majority has answered.
+        NoQuorum = "gate.no_quorum",
         /// An operator must start each failover.
         NotAutomatic = "gate.not_automatic",
         /// An operator has paused failovers.

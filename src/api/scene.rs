@@ -519,6 +519,7 @@ pub fn tally(answer: Answer) -> Tally {
             is_unarmed: false,
             unarmed_age: None,
             misses_vip: false,
+            sight: None,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

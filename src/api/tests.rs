@@ -1,6 +1,7 @@
 //! Tests of documents as people and programs read them, whole.
 
 mod fields;
+mod verdict;
 pub(super) mod witness;
 
 use std::{

@@ -198,7 +198,10 @@ async fn apply(
             println!("cluster {name}: {} difference(s); nothing was applied", plan.lines.len());
         }
         Err(failure) if has_cluster(reach, name.as_str()).await? => return Err(failure),
-        Err(_) => println!("cluster {name} would be added; nothing was applied"),
+        Err(_) => {
+            stored::need_majority(reach).await?;
+            println!("cluster {name} would be added; nothing was applied");
+        }
     }
     Ok(0)
 }
@@ -272,6 +275,7 @@ async fn remove(reach: &Reach, cluster: String, dry_run: bool, yes: bool) -> Don
     }
     if dry_run {
         found?;
+        stored::need_majority(reach).await?;
         println!(
             "would: stop managing {cluster}; no failover would happen from then on\nnote: {stays}"
         );

@@ -43,6 +43,7 @@ pub struct ResumeArgs {
 pub(super) async fn pause(reach: &Reach, args: PauseArgs) -> Done {
     if args.dry_run {
         super::stored::configuration(reach, &args.cluster).await?;
+        super::stored::need_majority(reach).await?;
         println!(
             "{} would have no automatic failover and no repairs; nothing was changed",
             args.cluster

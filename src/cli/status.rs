@@ -1,6 +1,10 @@
 //! `conclave status`.
 
-use std::io::{IsTerminal, stdout};
+use std::{
+    io::{IsTerminal, stdout},
+    pin::pin,
+    time::Duration,
+};
 
 use tonic::transport::Channel;
 
@@ -14,6 +18,9 @@ use crate::api::{
     pb::{Document, StatusRequest, admin_client::AdminClient},
     text::safe_lines,
 };
+
+/// `--watch` withdraws the last status if the next one takes longer. A manager waits 2 s for an election.
+const OVERDUE: Duration = Duration::from_secs(3);
 
 /// Show whether the clusters are protected
 ///
@@ -56,12 +63,27 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         let document = look(&managers, args.cluster.as_deref()).await.map_err(unknown)?;
         return show(&document, &args).map_err(unknown);
     };
-    let pause = std::time::Duration::from_secs(seconds.into());
+    let pause = Duration::from_secs(seconds.into());
     loop {
-        let seen = look(&managers, args.cluster.as_deref()).await;
-        if stdout().is_terminal() && args.output == Output::Table {
-            print!("\x1b[H\x1b[2J");
-        }
+        let mut asked = pin!(look(&managers, args.cluster.as_deref()));
+        let answer = async {
+            if let Ok(seen) = tokio::time::timeout(OVERDUE, &mut asked).await {
+                return seen;
+            }
+            if args.output == Output::Table {
+                clear(&args);
+                println!(
+                    "UNKNOWN: no manager has answered for {} s; still asking",
+                    OVERDUE.as_secs()
+                );
+            }
+            asked.await
+        };
+        let seen = tokio::select! {
+            seen = answer => seen,
+            _ = tokio::signal::ctrl_c() => return Ok(0),
+        };
+        clear(&args);
         match seen {
             Ok(document) => {
                 show(&document, &args)?;
@@ -72,6 +94,12 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             () = tokio::time::sleep(pause) => {}
             _ = tokio::signal::ctrl_c() => return Ok(0),
         }
+    }
+}
+
+fn clear(args: &Args) {
+    if stdout().is_terminal() && args.output == Output::Table {
+        print!("\x1b[H\x1b[2J");
     }
 }
 

@@ -30,6 +30,14 @@ pub(super) async fn status(managers: &Managers, cluster: &str) -> Result<Cluster
     found.ok_or_else(|| Failure::refused(format!("there is no cluster {cluster}")))
 }
 
+/// Refuses a dry run whose change no majority of the managers would accept.
+pub(super) async fn need_majority(reach: &Reach) -> Result<(), Failure> {
+    let status = group_status(&reach.managers()?, "").await?;
+    status
+        .lack_of_majority()
+        .map_or(Ok(()), |why| Err(Failure::refused(crate::api::text::safe(why))))
+}
+
 pub(super) async fn has_cluster(reach: &Reach, name: &str) -> Result<bool, Failure> {
     Ok(listed(reach, name).await?.is_some())
 }

@@ -375,6 +375,7 @@ pub fn tally(epoch: Epoch, answers: [Answer; 3]) -> Tally {
             is_unarmed: false,
             unarmed_age: None,
             misses_vip: false,
+            sight: None,
             lacks: Default::default(),
             routes: BTreeSet::new(),
         };

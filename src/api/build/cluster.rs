@@ -11,6 +11,7 @@ use conclave_core::{
                 note,
                 protection::Signs,
                 remedy,
+                sight,
             },
         },
     },
@@ -48,7 +49,6 @@ pub(super) fn document(
     let risks: Vec<_> =
         checked.iter().flatten().filter(|it| !it.check.stake.is_empty()).cloned().collect();
     let left = check::guarantees(cluster.definition.mode, &risks);
-    let health = health(cluster, findings);
     let risk = |it: &check::Finding| RiskDocument {
         check: it.check.code.into(),
         server: it.server.to_string(),
@@ -66,6 +66,7 @@ pub(super) fn document(
     };
     let mut signs = Signs::of(view, name, assessment, checked.as_deref().unwrap_or_default());
     signs.has_unknown_check |= checked.is_err();
+    let health = health(cluster, findings, &signs);
     let failover = last_failover(cluster);
     let mut document = ClusterDocument {
         guarantees_left: (!risks.is_empty())
@@ -96,7 +97,11 @@ pub(super) fn document(
         publishers,
         proxies: super::proxy::documents(view, name),
         ballots: match &seen.tally {
-            Some(tally) if is_current(tally, cluster) => sentence::ballots(tally),
+            Some(tally) if is_current(tally, cluster) => {
+                let mut tally = tally.clone();
+                tally.ballots.retain(|_, it| it.age <= sight::CURRENT_VOTE);
+                sentence::ballots(&tally)
+            }
             Some(_) | None => Vec::new(),
         },
         problems: findings.problems.iter().enumerate().map(problem).collect(),
@@ -148,7 +153,7 @@ fn is_current(tally: &Tally, cluster: &ClusterState) -> bool {
     cluster.primary() == Some(&tally.primary) && tally.epoch == cluster.epoch
 }
 
-fn health(cluster: &ClusterState, findings: &Findings) -> Health {
+fn health(cluster: &ClusterState, findings: &Findings, signs: &Signs) -> Health {
     if findings.problems.iter().any(Problem::is_critical) {
         return Health::Critical;
     }
@@ -157,6 +162,7 @@ fn health(cluster: &ClusterState, findings: &Findings) -> Health {
     let is_odd = !findings.problems.is_empty()
         || cluster.pause.is_some()
         || cluster.attempt.is_some()
+        || signs.is_primary_silent
         || is_unprotected;
     if is_odd { Health::Warning } else { Health::Ok }
 }

@@ -6,13 +6,16 @@ use conclave_core::model::Micros;
 use conclave_raft::{MemberNode, Role, Status};
 
 use crate::api::{
-    document::{GroupDocument, Health, ManagerDocument},
+    document::{GroupDocument, Headline, Health, ManagerDocument, Situation},
     handle::crowded_rack,
     kind::ManagerRole,
 };
 
 /// A manager that the leader has not heard for longer is shown as silent.
 const SILENT: Duration = Duration::from_secs(1);
+
+const WITHOUT_MAJORITY: &str = "Start the missing managers, or repair the network between them. Only if they are lost for good, run \
+    `conclave group restore` as docs/operating/disaster-recovery.md describes.";
 
 pub(super) fn document(raft: &Status) -> GroupDocument {
     let quorum = conclave_core::model::majority(raft.voters.len());
@@ -23,7 +26,9 @@ pub(super) fn document(raft: &Status) -> GroupDocument {
         .map(|((id, node), is_voter)| manager(raft, *id, node, is_voter))
         .collect();
     managers.sort_by_key(|manager| manager.id);
-    let (critical, warnings) = warnings(raft, &managers, quorum);
+    let minority = minority(raft, &managers, quorum);
+    let (mut critical, warnings) = warnings(raft, &managers);
+    critical.extend(minority.clone());
     let health = match (critical.is_empty(), warnings.is_empty()) {
         (false, _) => Health::Critical,
         (true, false) => Health::Warning,
@@ -33,6 +38,12 @@ pub(super) fn document(raft: &Status) -> GroupDocument {
         id: raft.group.map(|group| group.to_string()).unwrap_or_default(),
         health,
         warnings: critical.into_iter().chain(warnings).collect(),
+        headline: minority.map(|cause| Headline {
+            situation: Situation::Outage,
+            cause,
+            remedy: WITHOUT_MAJORITY.into(),
+            command: None,
+        }),
         leader: raft.leader.as_ref().map(|leader| leader.id),
         term: raft.term,
         quorum,
@@ -95,35 +106,31 @@ fn own_role(role: Role) -> ManagerRole {
     }
 }
 
+/// Why this manager of a group has no majority.
+fn minority(raft: &Status, managers: &[ManagerDocument], quorum: usize) -> Option<String> {
+    let voters = raft.voters.len();
+    let heard = managers.iter().filter(|it| it.is_voter && !it.is(ManagerRole::Silent)).count();
+    match raft.leader {
+        _ if raft.group.is_none() => None,
+        None => Some(format!(
+            "no quorum: manager {} has no leader; {quorum} of {voters} managers have to be up and reach each other",
+            raft.id
+        )),
+        Some(_) => (heard < quorum).then(|| {
+            format!("no quorum: the leader reaches only {heard} of {voters} managers, including itself, and needs {quorum}")
+        }),
+    }
+}
+
 /// What is critical, and what else should be looked at.
-fn warnings(
-    raft: &Status,
-    managers: &[ManagerDocument],
-    quorum: usize,
-) -> (Vec<String>, Vec<String>) {
+fn warnings(raft: &Status, managers: &[ManagerDocument]) -> (Vec<String>, Vec<String>) {
     if raft.group.is_none() {
         let text = "this manager is not in a group yet; create one with `conclave group init`";
         return (vec![text.into()], Vec::new());
     }
     let voters = || managers.iter().filter(|manager| manager.is_voter);
-    let silent: Vec<&ManagerDocument> = voters().filter(|m| m.is(ManagerRole::Silent)).collect();
-    let heard = voters().count() - silent.len();
-    let mut critical: Vec<String> = raft.fatal.clone().into_iter().collect();
-    if raft.leader.is_none() {
-        critical.push(format!(
-            "no quorum: manager {} has no leader; {quorum} of {} managers have to be up and reach \
-             each other before any failover or change is possible",
-            raft.id,
-            voters().count()
-        ));
-    } else if heard < quorum {
-        critical.push(format!(
-            "the leader reaches only {heard} of {} managers, including itself, and needs {quorum}",
-            voters().count()
-        ));
-    }
-    let mut warnings: Vec<String> = silent
-        .into_iter()
+    let mut warnings: Vec<String> = voters()
+        .filter(|manager| manager.is(ManagerRole::Silent))
         .map(|manager| match manager.heard_us {
             Some(us) => {
                 format!("manager {} last answered the leader {} ago", manager.id, Micros(us))
@@ -140,7 +147,7 @@ fn warnings(
     let is_member = |id: &u64| raft.voters.contains_key(id) || raft.learners.contains_key(id);
     warnings.extend(raft.refusals.iter().filter(|(id, _)| is_member(id)).map(refused));
     warnings.extend(mixed_versions(raft));
-    (critical, warnings)
+    (raft.fatal.clone().into_iter().collect(), warnings)
 }
 
 fn slow_disk(manager: &ManagerDocument) -> Option<String> {

@@ -80,6 +80,12 @@ pub fn explain(
     notice: &str,
 ) -> Option<ExplainDocument> {
     let found = cluster::document(&snapshot.view, name, findings)?;
+    let mut status = status_with(snapshot, vec![found], notice);
+    let found = status.clusters.pop()?;
+    let refusals = match status.is_complete && status.group.health != Health::Critical {
+        true => refusals(&snapshot.view, name, &findings.refusals),
+        false => vec![sentence::refusal(&Refusal::NoQuorum)],
+    };
     Some(ExplainDocument {
         format: FORMAT,
         notice: notice.to_owned(),
@@ -87,7 +93,7 @@ pub fn explain(
         mode: found.mode,
         primary: found.primary,
         ranking: ranking(&findings.ranking),
-        refusals: refusals(&snapshot.view, name, &findings.refusals),
+        refusals,
         problems: found
             .problems
             .into_iter()
@@ -192,5 +198,6 @@ fn forecast(
         possible_loss: forecast.possible_loss.map(|it| it.words().into()),
         awaits_probes: forecast.awaits_probes,
         is_catch_up_open: forecast.is_catch_up_open,
+        is_unknown: false,
     }
 }

@@ -5,7 +5,7 @@ use conclave_core::{
         server::check,
         status::protection::{Reason, Signs},
     },
-    model::{Guarantee, Note},
+    model::{Guarantee, Note, Refusal},
 };
 
 use crate::api::{
@@ -13,20 +13,42 @@ use crate::api::{
         CheckFinding, ClusterDocument, ForecastDocument, Health, ProtectionDocument, Situation,
         StatusDocument,
     },
-    kind,
+    kind, sentence,
 };
 
-/// Lets a group without a leader's answer override each cluster's protection.
+/// Withdraws each verdict that only a leader with a majority can give.
 pub(crate) fn complete(status: &mut StatusDocument) {
-    let group = Signs {
-        lacks_quorum: status.group.leader.is_none() || status.group.health == Health::Critical,
-        is_leader_silent: !status.is_complete,
-        ..Signs::default()
-    };
-    let is_of_group = group.lacks_quorum || group.is_leader_silent;
-    for cluster in status.clusters.iter_mut().filter(|_| is_of_group) {
-        cluster.protection = Some(document(cluster, &group));
+    let lacks_quorum = status.group.leader.is_none() || status.group.health == Health::Critical;
+    if !lacks_quorum && status.is_complete {
+        return;
     }
+    let signs = Signs { lacks_quorum, is_leader_silent: !status.is_complete, ..Signs::default() };
+    let health = if lacks_quorum { Health::Critical } else { Health::Warning };
+    for cluster in &mut status.clusters {
+        cluster.health = cluster.health.max(health);
+        cluster.headline.clone_from(&status.group.headline);
+        (cluster.way_back, cluster.ballots, cluster.notes) = Default::default();
+        cluster.publishers.iter_mut().for_each(|it| it.is_working = None);
+        // A majority elsewhere may have changed the primary, so a remedy from this manager's state could harm the cluster.
+        for problem in
+            cluster.problems.iter_mut().filter(|it| !it.reason.is(kind::Reason::OtherManager))
+        {
+            problem.reason.remedy.clear();
+        }
+        for forecast in &mut cluster.forecasts {
+            *forecast = ForecastDocument {
+                fault: std::mem::take(&mut forecast.fault),
+                code: std::mem::take(&mut forecast.code),
+                refusals: vec![sentence::refusal(&Refusal::NoQuorum)],
+                is_unknown: !lacks_quorum,
+                ..ForecastDocument::default()
+            };
+        }
+        cluster.protection = Some(document(cluster, &signs));
+    }
+    status.group.health = status.group.health.max(health);
+    status.health = status.health.max(health);
+    status.exit_code = status.health.exit_code();
 }
 
 pub(in crate::api) fn document(cluster: &ClusterDocument, signs: &Signs) -> ProtectionDocument {
@@ -54,7 +76,7 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
         .map(|it| format!("{failover} could lose {it}"));
     let cause = |or: String| cluster.headline.as_ref().map_or(or, |it| it.cause.clone());
     match reason {
-        Reason::NoQuorum => "the managers cannot decide on a failover".into(),
+        Reason::NoQuorum => cause("the managers cannot decide on a failover".into()),
         Reason::LeaderSilent => "the leading manager did not answer".into(),
         Reason::Attempt => cause(String::from_iter(cluster.attempt.as_ref().map(|attempt| {
             let kind = if attempt.is_switchover() { "switchover" } else { "failover" };
@@ -77,6 +99,7 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
                 .map(|it| &*it.reason.sentence)
                 .collect(),
         ),
+        Reason::PrimarySilent => format!("{primary} does not answer the leading manager"),
         Reason::Risk => match cluster
             .guarantees_left
             .iter()

@@ -3,7 +3,14 @@
 use std::{collections::BTreeSet, fmt::Display};
 
 use conclave_core::{
-    decide::{ClusterView, View, rules::server::hold, view::FRESH},
+    decide::{
+        ClusterView, View,
+        case::Case,
+        rules::{
+            server::{chain, hold},
+            status::sight,
+        },
+    },
     model::{
         Applier, GtidSet, Hearing, Hold, PromotionRule, Receiver, ReplicaFacts, ServerDefinition,
         ServerFacts, ServerName,
@@ -43,8 +50,12 @@ struct Found<'a> {
 }
 
 impl<'a> Found<'a> {
+    fn case(&self) -> Case<'a> {
+        Case { view: self.view, cluster: self.cluster, seen: self.seen }
+    }
+
     fn facts(&self, name: &ServerName) -> Option<&'a ServerFacts> {
-        self.seen.facts(name, self.view.now, FRESH)
+        sight::current_facts(self.case(), name)
     }
 
     fn source(&self, name: &ServerName) -> Option<&'a ServerDefinition> {
@@ -118,9 +129,7 @@ impl<'a> Found<'a> {
             read_only: facts.map(|facts| facts.read_only),
             super_read_only: facts.map(|facts| facts.super_read_only),
             proved_wall_ms: self.cluster.members.get(name).and_then(|it| it.proved_ms),
-            lag_s: replica
-                .and_then(|replica| replica.lag_seconds)
-                .filter(|_| !self.receives_nothing(name)),
+            lag_s: chain::lag(self.case(), name),
             delay_s: replica.map(|replica| replica.delay_seconds).filter(|it| *it > 0),
             hold: hold::of(self.cluster, self.seen, name)
                 .map(|it| HoldDocument { until: it.until.clone() }),
@@ -149,10 +158,12 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// Whether its link is silent, or a relay above it passes nothing on. MySQL shows a lag of 0 s in both cases.
+    /// Whether its link is silent, or a relay above it passes nothing on.
     fn receives_nothing(&self, name: &ServerName) -> bool {
         let is_silent =
             |it: &ServerName| matches!(self.seen.hearing.get(it), Some(Hearing::Silent { .. }));
+        let passes_on =
+            |it: &ReplicaFacts| it.receiver == Receiver::On && it.applier == Applier::On;
         let above = std::iter::successors(self.source(name), |it| self.source(&it.name));
         let mut relays = above
             .take(self.cluster.members.len())
@@ -161,7 +172,9 @@ impl<'a> Found<'a> {
             || !self.cluster.is_primary(name)
                 && relays.any(|it| {
                     is_silent(&it.name)
-                        || self.facts(&it.name).is_some_and(|it| !it.replica_is_running())
+                        || self
+                            .facts(&it.name)
+                            .is_some_and(|it| !it.replica.as_ref().is_some_and(passes_on))
                 })
     }
 
@@ -223,7 +236,7 @@ impl<'a> Found<'a> {
                 Some(look) => match &look.seen {
                     Err(why) if errors == Errors::Quoted => format!("unreachable: {why}"),
                     Err(_) => "unreachable".into(),
-                    Ok(_) => format!("not looked at for {}", self.view.now.since(look.at)),
+                    Ok(_) => format!("no answer for {}", self.view.now.since(look.at)),
                 },
             };
         };

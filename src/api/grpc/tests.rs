@@ -122,6 +122,11 @@ impl ManagerHandle for Fake {
         self.submit(cluster, request)
     }
 
+    async fn catch_up(&self, _within: Duration) -> bool {
+        self.leader().is_some()
+            && self.world.troubles.lock().unwrap().last() != Some(&ProposeError::NoQuorum)
+    }
+
     async fn survey(&self, _cluster: &ClusterName) {}
 
     async fn grant(&self, cluster: &ClusterName, server: &ServerName) -> Result<Word, String> {

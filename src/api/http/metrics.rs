@@ -150,7 +150,7 @@ impl Sheet {
         family.get_or_create(&labels(pairs)).set(value.into());
     }
 
-    fn forecasts(&mut self, status: &StatusDocument, cluster: &ClusterDocument) {
+    fn forecasts(&mut self, cluster: &ClusterDocument) {
         if let Some(it) = &cluster.protection {
             let at = [("cluster", &*cluster.name), ("level", &it.level), ("reason", &it.reason)];
             self.set(
@@ -163,8 +163,7 @@ impl Sheet {
         for fault in FAULTS {
             let forecast = cluster.forecasts.iter().find(|it| it.code == fault);
             let at = [("cluster", &*cluster.name), ("fault", fault)];
-            // Without a leader no failover happens.
-            let is_ready = status.is_complete && forecast.is_some_and(|it| it.to.is_some());
+            let is_ready = forecast.is_some_and(|it| it.to.is_some());
             self.set(
                 "failover_ready",
                 "1 if the cluster would be failed over after this fault",
@@ -216,12 +215,14 @@ impl Sheet {
             &[name],
             cluster.attempt.is_some(),
         );
-        self.set(
-            "semi_sync_required_acks",
-            "Acknowledgements that a commit waits for",
-            &[name],
-            cluster.acks,
-        );
+        if cluster.primary.is_some() {
+            self.set(
+                "semi_sync_required_acks",
+                "Acknowledgements that a commit waits for",
+                &[name],
+                cluster.acks,
+            );
+        }
         for problem in &cluster.problems {
             let severity = ("severity", if problem.is_critical { "critical" } else { "warning" });
             self.set(
@@ -237,7 +238,9 @@ impl Sheet {
         }
         for server in &cluster.servers {
             let at = [name, ("server", &server.name)];
-            self.set("server_up", "1 if the server answers the leader", &at, server.is_reached);
+            if server.look_age_us.is_some() {
+                self.set("server_up", "1 if the server answers the leader", &at, server.is_reached);
+            }
             self.set("server_primary", "1 for the primary", &at, server.is(Role::Primary));
             if let Some(ms) = server.proved_wall_ms {
                 self.set(
@@ -385,18 +388,12 @@ impl Sheet {
         );
         self.set("raft_term", "The Raft term", &[], raft.term as f64);
         self.set("raft_voters", "Managers with a vote", &[], raft.voters.len() as f64);
-        self.set(
-            "raft_committed_index",
-            "The last committed log entry",
-            &[],
-            raft.committed.unwrap_or(0) as f64,
-        );
-        self.set(
-            "raft_applied_index",
-            "The last applied log entry",
-            &[],
-            raft.applied.unwrap_or(0) as f64,
-        );
+        if let Some(index) = raft.committed {
+            self.set("raft_committed_index", "The last committed log entry", &[], index as f64);
+        }
+        if let Some(index) = raft.applied {
+            self.set("raft_applied_index", "The last applied log entry", &[], index as f64);
+        }
         self.set("build_info", "1, with the version", &[("version", env!("CARGO_PKG_VERSION"))], 1);
         for (name, token) in &group.access.tokens {
             self.set(
@@ -479,7 +476,7 @@ pub(super) async fn metrics<D: ManagerHandle>(
     site.attempts.count_new(&handle.group());
     let mut sheet = Sheet { registry: Registry::with_prefix("conclave"), gauges: BTreeMap::new() };
     for cluster in &status.clusters {
-        sheet.forecasts(status, cluster);
+        sheet.forecasts(cluster);
         sheet.cluster(cluster);
         sheet.witnesses(cluster);
     }

@@ -120,6 +120,17 @@ impl Call {
         }
     }
 
+    /// Whether the answer says that a change would work. A majority must confirm the leader for that, as for the change.
+    pub(super) fn is_dry_run(&self) -> bool {
+        match self {
+            Self::FailoverPlan(_) | Self::SwitchoverPlan(_) => true,
+            Self::Check(ask) => ask.what() == CheckWhat::Replication,
+            Self::Rejoin(ask) => ask.dry_run,
+            Self::Job(ask) => ask.dry_run,
+            _ => false,
+        }
+    }
+
     /// The field that names the operator.
     pub fn caller(&mut self) -> &mut Option<Caller> {
         match self {

@@ -125,6 +125,9 @@ impl<D: ManagerHandle> Service<D> {
             Routed::Answered(answer) => answer,
             Routed::Here { notice } => {
                 self.check_format(&call).await?;
+                if call.is_dry_run() {
+                    self.catch_up().await?;
+                }
                 self.answer_audited(asker, call, &notice).await?
             }
         };

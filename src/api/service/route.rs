@@ -70,7 +70,12 @@ impl<D: ManagerHandle> Service<D> {
                 ),
             })
         };
-        match (self.ask_leader(asker, call).await, route) {
+        let mut answer = self.ask_leader(asker, call).await;
+        // A question changes nothing, so it can go to the next leader.
+        if matches!((&answer, route), (Err(NoAnswer::Lost), Route::LeaderOrOwnProbes)) {
+            answer = self.ask_leader(asker, call).await;
+        }
+        match (answer, route) {
             (Ok(Some(answer)), _) => Ok(Routed::Answered(answer)),
             (Ok(None), _) | (Err(_), Route::LeaderOrOwnState) => here(),
             (Err(NoAnswer::Lost), Route::LeaderOrOwnProbes) => {

@@ -28,6 +28,16 @@ pub(super) fn refusals(forecasts: &[ForecastDocument]) -> Vec<&ReasonDocument> {
     once(forecasts.iter().flat_map(|forecast| &forecast.refusals))
 }
 
+/// The heading of one of the [`refusals`]. It names the fault, unless the death of mysqld alone is enough.
+pub(super) fn heading(forecasts: &[ForecastDocument], refusal: &ReasonDocument) -> String {
+    let faults: Vec<&str> =
+        forecasts.iter().filter(|it| it.refusals.contains(refusal)).map(|it| &*it.fault).collect();
+    match forecasts.first().is_some_and(|it| it.refusals.contains(refusal)) {
+        true => "Reasons that block a failover".into(),
+        false => format!("Reasons that apply only if {}", faults.join(", or if ")),
+    }
+}
+
 /// The items without repetitions, in their order.
 pub(super) fn once<T: PartialEq>(all: impl IntoIterator<Item = T>) -> Vec<T> {
     let mut out = Vec::new();
@@ -71,6 +81,7 @@ pub(super) fn forecasts(forecasts: &[ForecastDocument], paint: Paint) -> String 
                 "{head}{}\n",
                 paint.good(&format!("fails over to {to}{}", backlog(forecast)))
             ),
+            None if forecast.is_unknown => format!("{head}{}\n", paint.odd("not known")),
             None if forecast.awaits_probes => format!("{head}being checked\n"),
             None if do_reasons_differ => {
                 let codes = once(forecast.refusals.iter().map(|it| it.code.as_str())).join(", ");

@@ -12,8 +12,8 @@ use super::{
 use crate::{
     api::document::{
         AttemptDocument, BallotDocument, ClusterDocument, ClusterListDocument, GroupDocument,
-        Health, ManagerDocument, ProblemDocument, ReasonDocument, Situation, StatusDocument,
-        WayBackDocument,
+        Headline, Health, ManagerDocument, ProblemDocument, ReasonDocument, Situation,
+        StatusDocument, WayBackDocument,
     },
     api::kind::{ManagerRole, Reason, Vote},
     clock::utc,
@@ -42,7 +42,6 @@ fn render(status: &StatusDocument, paint: Paint, is_verbose: bool) -> String {
     let whose = if is_of_managers { " (managers)" } else { "" };
     let first =
         status.clusters.iter().filter(|it| it.headline.is_some()).max_by_key(|it| it.health);
-    let first = first.filter(|_| status.is_complete && status.group.health != Health::Critical);
     let label = match &status.clusters[..] {
         [one] if !is_of_managers && status.is_complete => label(one, paint),
         _ => health(status.health, paint),
@@ -50,6 +49,12 @@ fn render(status: &StatusDocument, paint: Paint, is_verbose: bool) -> String {
     let mut out =
         match (&status.clusters[..], first.and_then(|it| it.headline.as_ref().zip(Some(&it.name))))
         {
+            ([] | [_, _, ..], _) if status.group.headline.is_some() => {
+                let told = |it: &Headline| {
+                    format!("{}   {label}\n{}\n", paint.bad(&it.cause), paint.strong(&it.remedy))
+                };
+                status.group.headline.iter().map(told).collect()
+            }
             ([_], Some((headline, _))) => format!(
                 "{}   {label}{whose}\n{}\n",
                 answer(status, paint),
@@ -66,7 +71,10 @@ fn render(status: &StatusDocument, paint: Paint, is_verbose: bool) -> String {
             }
             (_, _) => format!("{}   {label}{whose}\n", answer(status, paint)),
         };
-    out += &notice(&status.notice, paint);
+    // The first line has the cause.
+    let own = format!("this is only the local view of manager {}", status.seen_by);
+    let is_told = status.group.headline.is_some() && !status.is_complete;
+    out += &notice(if is_told { &own } else { &status.notice }, paint);
     match &status.clusters[..] {
         [] => {}
         [one] => out += &format!("\n{}", cluster(one, paint, is_verbose)),
@@ -96,7 +104,13 @@ fn group_line(status: &StatusDocument, paint: Paint) -> String {
 }
 
 fn warnings(group: &GroupDocument, paint: Paint) -> String {
-    group.warnings.iter().map(|it| wrap(&format!("  {} ", paint.odd("!")), 4, it)).collect()
+    let is_told = |it: &&String| group.headline.as_ref().is_some_and(|top| top.cause == **it);
+    group
+        .warnings
+        .iter()
+        .filter(|it| !is_told(it))
+        .map(|it| wrap(&format!("  {} ", paint.odd("!")), 4, it))
+        .collect()
 }
 
 /// Whether an operator's maintenance is the only reason for a warning.
@@ -292,7 +306,12 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     }
     // During a failover, its steps take the place of the forecasts.
     let forecasts = if cluster.attempt.is_some() { &[] } else { &cluster.forecasts[..] };
-    let mut refusals = protection::refusals(forecasts);
+    // Once the primary has stopped answering, a further fault is no concern.
+    let has_failed = cluster.servers.iter().any(|it| it.name == primary && !it.is_reached);
+    let mut refusals =
+        protection::refusals(forecasts.get(..1).filter(|_| has_failed).unwrap_or(forecasts));
+    // The first line has this cause.
+    refusals.retain(|it| !it.is(Reason::NoQuorum));
     // Their remedies would tell the operator to repair the server that is being maintained.
     refusals.retain(|it| {
         !is_planned(cluster) || !it.is(Reason::TooFewAckers) && !it.is(Reason::NoCandidate)
@@ -360,7 +379,8 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     }
     // The first line has an outcome that all faults share.
     if is_verbose
-        || once(forecasts.iter().filter(|it| !it.awaits_probes).map(|it| &it.to)).len() > 1
+        || !has_failed
+            && once(forecasts.iter().filter(|it| !it.awaits_probes).map(|it| &it.to)).len() > 1
         || forecasts.iter().any(|it| !it.failing_publishers.is_empty())
     {
         out += &apart(!forecasts.is_empty(), protection::forecasts(forecasts, paint));
@@ -372,12 +392,15 @@ fn cluster(cluster: &ClusterDocument, paint: Paint, is_verbose: bool) -> String 
     if let Some(way) = cluster.way_back.as_ref().filter(is_news) {
         out += &wrap(&format!("  after a crash of {}: ", way.server), 6, &way.why);
     }
-    if !refusals.is_empty() {
-        out += "\n  Reasons that block a failover:\n";
-    }
     // The operator follows the remedies above first.
     let has_remedy = !is_verbose && (cluster.headline.is_some() || !cluster.problems.is_empty());
+    let mut last_heading = String::new();
     for it in refusals {
+        let heading = protection::heading(forecasts, it);
+        if heading != last_heading {
+            out += &format!("\n  {heading}:\n");
+            last_heading = heading;
+        }
         let shown = ReasonDocument {
             remedy: if has_remedy { String::new() } else { it.remedy.clone() },
             ..it.clone()

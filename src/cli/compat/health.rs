@@ -172,11 +172,10 @@ pub(super) fn of_group(status: &StatusDocument, app: &str, master: String) -> He
     };
     let log = String::new();
     let found = status.clusters.iter().find(|cluster| cluster.name == app);
-    let Some(cluster) = found.filter(|_| status.is_complete) else {
-        let note = match status.is_complete {
-            true => "the group does not look after it: conclave cluster apply --conf FILE".into(),
-            false => status.notice.clone(),
-        };
+    let lack = status.lack_of_majority();
+    let Some(cluster) = found.filter(|_| lack.is_none()) else {
+        let unknown = "the group does not look after it: conclave cluster apply --conf FILE";
+        let note = lack.unwrap_or(unknown).to_owned();
         return Health { state: State::NotRunning, by, master, log, notes: vec![note] };
     };
     let (state, notes) = of_cluster(cluster);
@@ -185,6 +184,12 @@ pub(super) fn of_group(status: &StatusDocument, app: &str, master: String) -> He
 
 /// One cluster's state, and why.
 pub(super) fn of_cluster(cluster: &ClusterDocument) -> (State, Vec<String>) {
+    if cluster.forecasts.iter().flat_map(|it| &it.refusals).any(|it| it.is(Reason::NoQuorum)) {
+        return (
+            State::RetryingMonitor,
+            cluster.protection.iter().map(|it| it.why.clone()).collect(),
+        );
+    }
     match (&cluster.paused, &cluster.attempt) {
         (Some(by), None) => (State::NotRunning, vec![format!("paused by {by}")]),
         (Some(_), Some(_)) | (None, _) => of_primary(cluster),

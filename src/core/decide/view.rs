@@ -114,6 +114,8 @@ pub struct ClusterView {
     pub stuck: Option<Mono>,
     /// The leader's newest tally; ages are as of [`View::now`].
     pub tally: Option<Tally>,
+    /// What each manager has added to its newest vote.
+    pub sights: BTreeMap<ManagerId, crate::model::Sight>,
     /// How long ago this or another manager began to suspect the primary; `None`: this manager knows of no suspicion.
     pub doubt: Option<Micros>,
     /// When the leader first asked for votes on the current suspicion.
@@ -156,7 +158,7 @@ pub struct ClusterView {
     pub rival: Option<String>,
     /// The holder of MHA's lock on the primary is a manager of another Conclave group.
     pub is_rival_a_group: bool,
-    /// A server has the marker of a later group, which has taken the cluster over.
+    /// A server has the marker of a later group, which has taken the cluster over from this one.
     pub is_taken_over: bool,
     /// This manager has not checked that lock since its start, since it got the cluster, or since it reached no server.
     pub awaits_lock_check: bool,

@@ -131,6 +131,21 @@ pub struct Ballot {
     /// The writer VIP does not answer this manager, although the primary answers at its own address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub misses_vip: bool,
+    /// The leader removes it when it counts the vote, so it is never stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sight: Option<Sight>,
+}
+
+/// A manager's own access to the servers, for status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sight {
+    /// The servers and witnesses on the manager's own host.
+    pub local: BTreeSet<ServerName>,
+    /// The servers whose probes keep failing, each with the age and the error of the newest probe.
+    pub failures: BTreeMap<ServerName, (Micros, String)>,
+    /// The servers that have only just begun to answer.
+    pub returned: BTreeSet<ServerName>,
 }
 
 /// A ballot as the leader holds it.

@@ -73,7 +73,7 @@ pub use audit::{
 };
 pub use audit_kind::AuditKind;
 pub use ballot::majority;
-pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Tally};
+pub use ballot::{Answer, Ballot, CountedBallot, Evidence, Hearing, Route, Sight, Tally};
 pub use blocker::{Blocker, LoginFault};
 pub use channel::{Channel, ChannelChange, ChannelSettings, Source};
 pub(crate) use definition::Tree;

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Observer, change};
 use crate::{
     decide::{
-        rules::server::{member, readiness},
+        rules::{
+            server::{member, readiness},
+            status::sight,
+        },
         view::FRESH,
     },
     model::{
@@ -58,6 +61,7 @@ impl Observer {
             is_unarmed: false,
             unarmed_age: None,
             misses_vip: false,
+            sight: None,
             lacks: BTreeSet::new(),
             routes: BTreeSet::new(),
             committed: Default::default(),
@@ -67,7 +71,8 @@ impl Observer {
         };
         let (seen, policy) = (&watch.view, &state.definition.policy);
         let committed = watch.vouches.committed(primary);
-        let abstention = Ballot { lacks: seen.lacks.clone(), committed, ..abstention };
+        let sight = Some(sight::own(seen, now));
+        let abstention = Ballot { lacks: seen.lacks.clone(), committed, sight, ..abstention };
         if self.stalled.is_some_and(|(at, _)| now.since(at) < Micros::from(policy.stall_ms)) {
             return Ballot { evidence: Evidence::Stalled, ..abstention };
         }
@@ -145,6 +150,7 @@ impl Observer {
             && ballot.nonce == question.nonce
             && is_newest;
         if counts {
+            watch.view.sights.insert(ballot.manager, ballot.sight.take().unwrap_or_default());
             watch.counted.insert(ballot.manager, (ballot, question.sent));
         }
         counts

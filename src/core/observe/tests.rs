@@ -267,3 +267,19 @@ fn kill_during_a_waiting_commit_says_nothing_about_the_next_primary() {
     manager.probe(2, primary_facts(2, run(1, 9)));
     assert_eq!(killed_at(&manager), None);
 }
+
+#[test]
+fn vote_names_a_lasting_failure_of_a_probe_and_the_leader_keeps_it_out_of_the_tally() {
+    let mut manager = Manager::new();
+    let failed = Observation { at: manager.now, ..no_look(3) };
+    manager.observer.looked(manager.group.cluster(), failed, manager.now);
+    assert!(manager.vote(1, Nonce(1)).sight.unwrap().failures.is_empty());
+    manager.pass(2_500);
+    let question = manager.ask(1);
+    let vote = manager.vote(1, question.nonce);
+    assert!(manager.observer.counted(&question, vote, manager.now));
+    let view = manager.observer.view(crate::fixture::frame(&manager.group, manager.now));
+    let seen = &view.clusters[&manager.cluster()];
+    assert_eq!(seen.sights[&ManagerId(1)].failures[&name(3)].1, "connection refused");
+    assert_eq!(seen.tally.as_ref().unwrap().ballots[&ManagerId(1)].ballot.sight, None);
+}

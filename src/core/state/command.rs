@@ -793,6 +793,7 @@ mod tests {
             is_unarmed: false,
             unarmed_age: None,
             misses_vip: false,
+            sight: None,
             cannot_commit: false,
             committed: Default::default(),
             lacks: Default::default(),

@@ -6,6 +6,7 @@ mod outage;
 mod reports;
 mod rules;
 mod using;
+mod verdict;
 
 use std::fs;
 

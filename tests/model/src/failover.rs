@@ -621,6 +621,7 @@ impl State {
             is_unarmed: false,
             unarmed_age: None,
             misses_vip: false,
+            sight: None,
             committed: Default::default(),
             lacks: Default::default(),
             routes: BTreeSet::new(),

@@ -40,6 +40,7 @@ mod rejoin;
 mod replace;
 mod rescue;
 mod routine;
+mod sight;
 mod switchover;
 mod tail;
 mod tasks;

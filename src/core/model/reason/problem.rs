@@ -405,6 +405,18 @@ codes! {
         examples: [Self::ManagerLacks { manager: 2, what: "the password of account \"repl\"".into() }],
     }
 
+    /// One manager's probes of a server fail, and another manager's succeed.
+    ManagerCutOff { manager: u64, server: ServerName, why: String } => {
+        code: "problem.manager_cut_off",
+        server: Some(server),
+        sentence: format!("manager {manager} cannot monitor {server}, although another manager can: {why}"),
+        cause: "The server runs, and refuses that manager's login or connection. As the leader, that manager could neither \
+            promote the server nor count it as an acker.",
+        remedy: "Check the network from that manager's host to SERVER, and the managers' MySQL account for that host. An \
+            anonymous account for the host hides it.",
+        examples: [Self::ManagerCutOff { manager: 2, server: "db2".into(), why: "access denied".into() }],
+    }
+
     /// A step of a failover would not work on this server, or would take long.
     NotReady { server: ServerName, blocker: Blocker } => {
         code: "problem.not_ready",

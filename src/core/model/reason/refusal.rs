@@ -108,6 +108,17 @@ codes! {
         examples: [Self::NoMajority { left: 1, needed: 2, voters: 3 }],
     }
 
+    /// No leader with a majority has answered. Only status has this refusal, because only such a leader asks the gate.
+    NoQuorum => {
+        code: "gate.no_quorum",
+        server: None,
+        sentence: "no leader with a majority of the managers has answered".into(),
+        cause: "Only such a leader can decide on a failover. Too many managers are down, or the manager that was asked \
+            is cut off from the others.",
+        remedy: "Start the missing managers, or repair the network between them.",
+        examples: [Self::NoQuorum],
+    }
+
     /// A replica still hears the primary: it is unreachable for us, not dead.
     StillHeard { by: Vec<ServerName> } => {
         code: "gate.still_heard",

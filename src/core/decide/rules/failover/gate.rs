@@ -431,17 +431,6 @@ fn vouched(case: Case<'_>, fault: Fault) -> BTreeSet<ServerName> {
     known.chain(entrants).cloned().collect()
 }
 
-/// Whether the managers that answered lately could decide without the leader.
-pub fn leaderless(view: &View, seen: &ClusterView) -> Option<Refusal> {
-    let answers = seen.tally.iter().flat_map(|tally| &tally.ballots);
-    let others = answers.filter(|(manager, counted)| {
-        **manager != view.me && view.voters.contains(manager) && counted.age <= CALM_BALLOT
-    });
-    let (left, voters) = (others.count(), view.voters.len());
-    let needed = majority(voters);
-    (left < needed).then_some(Refusal::NoMajority { left, needed, voters })
-}
-
 /// The acknowledged writes cannot be identified without GTIDs, and cannot be collected from every MariaDB server.
 fn no_quorum(case: Case<'_>) -> Option<Refusal> {
     let definition = &case.cluster.definition;

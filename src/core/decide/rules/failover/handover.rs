@@ -220,6 +220,7 @@ fn cure(cluster: &ClusterState, refusal: &Refusal) -> Option<Vec<Route>> {
         | Refusal::RetryPause { .. }
         | Refusal::NotDown { .. }
         | Refusal::NoMajority { .. }
+        | Refusal::NoQuorum
         | Refusal::StillHeard { .. }
         | Refusal::NoReplicaReached
         | Refusal::LeaderStalled { .. }

@@ -7,7 +7,7 @@ use super::check::unfit_relay;
 use super::member;
 use crate::{
     decide::{case::Case, view::ClusterView},
-    model::{Applier, Micros, Receiver, Route, ServerDefinition, ServerFacts, ServerName},
+    model::{Applier, Hearing, Micros, Receiver, Route, ServerDefinition, ServerFacts, ServerName},
     state::ClusterState,
 };
 
@@ -122,6 +122,21 @@ pub fn path<'a>(case: Case<'a>, server: &ServerName) -> Option<Vec<&'a ServerNam
         relays.push(source);
     }
     None
+}
+
+/// How many seconds a replica is behind the primary; `None`: that is not known. MySQL shows 0 while a replica has applied
+/// all that has arrived, even if its link is silent, or if a relay above it has stopped or lags.
+pub fn lag(case: Case<'_>, server: &ServerName) -> Option<u64> {
+    let own = |name: &ServerName| {
+        let is_silent = matches!(case.seen.hearing.get(name), Some(Hearing::Silent { .. }));
+        case.facts(name)?.replica.as_ref()?.lag_seconds.filter(|_| !is_silent)
+    };
+    match path(case, server) {
+        Some(relays) => {
+            relays.into_iter().try_fold(own(server)?, |most, it| Some(most.max(own(it)?)))
+        }
+        None => own(server).filter(|lag| *lag > 0),
+    }
 }
 
 /// The relay of `server` that filters rows out. `server` then has the GTIDs of those rows, but not the rows.

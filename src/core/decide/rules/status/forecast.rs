@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::pending_probes;
+use super::{pending_probes, sight};
 use crate::{
     decide::{
         case::Case,
@@ -117,58 +117,110 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let mut ranker = Ranker::new(process, Default::default());
     let field = ranker.rank(&prospect::received(process));
     let against = gate::feasible_by(&mut ranker, Fault::Process, None);
-    // What stands against the lesser fault is not said twice.
-    let leader = match against.is_empty() {
-        true => gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None)
-            .into_iter()
-            .chain(gate::leaderless(view, seen))
-            .collect(),
-        false => against.clone(),
+    let has_risks = loss::premises(process).next().is_some();
+    let usual = Prospect::of(case, &field, Fault::Process, has_risks);
+
+    let leader = BTreeSet::from([view.me]);
+    let missed = sight::missed_by_next_leader(case, &leader);
+    let (to, mut refusals) = match (against.is_empty(), missed.is_empty()) {
+        // What stands against the lesser fault is not said twice.
+        (false, _) => (None, against.clone()),
+        (true, true) => {
+            (field.best.clone(), gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None))
+        }
+        (true, false) => under_next_leader(process, missed),
     };
-    let neighbours: BTreeSet<&ServerName> =
-        cluster.members.keys().filter(|it| hosts::is_lost_with(case, primary, it)).collect();
+    refusals.extend(sight::no_majority(case, &leader).filter(|_| against.is_empty()));
+    let with_leader = Prospect { to, ..usual.clone() }.forecast(
+        "process_and_leader",
+        format!("mysqld on {primary} and the leader die"),
+        refusals,
+    );
+
+    let is_beside = |it: &&ServerName| hosts::is_lost_with(case, primary, it);
+    let neighbours: BTreeSet<&ServerName> = cluster.members.keys().filter(is_beside).collect();
     let without_host = (!neighbours.is_empty()).then(|| after(process, neighbours));
     let host = without_host.as_ref().map(|seen| Case { seen, ..case });
     let survivors = host.map(|host| {
         ranker = Ranker::new(host, Default::default());
         ranker.rank(&prospect::received(host))
     });
-    let has_risks = loss::premises(process).next().is_some();
-    let usual = Prospect::of(case, &field, Fault::Process, has_risks);
+    let mut outlook = Prospect {
+        reads_binlog: false,
+        ..survivors
+            .or((!cluster.witnesses.is_empty()).then_some(field))
+            .map_or_else(|| usual.clone(), |it| Prospect::of(case, &it, Fault::Host, has_risks))
+    };
+    let mut refusals = gate::feasible_by(&mut ranker, Fault::Host, None);
+    let managers = sight::managers_on(case, primary);
+    let has_leader = managers.contains(&view.me);
+    if has_leader && refusals.is_empty() {
+        let mut lost = sight::missed_by_next_leader(case, &managers);
+        let misses_replicas = !lost.is_empty();
+        lost.extend(cluster.witnesses.keys().filter(is_beside));
+        let (to, found) = under_next_leader(host.unwrap_or(process), lost);
+        refusals = found;
+        if misses_replicas {
+            outlook.to = to;
+        }
+    }
+    refusals.extend(sight::no_majority(case, &managers).filter(|_| !managers.is_empty()));
+    let mut with_host =
+        outlook.forecast("host", format!("the host of {primary} is lost"), refusals);
+    if has_leader && with_host.to.is_some() && with_leader.to.is_none() {
+        with_host =
+            Forecast { code: with_host.code, fault: with_host.fault, ..with_leader.clone() };
+    }
     vec![
         usual.forecast("process", format!("mysqld on {primary} dies"), against),
-        usual.forecast(
-            "process_and_leader",
-            format!("mysqld on {primary} and the leader die"),
-            leader,
-        ),
-        Prospect {
-            reads_binlog: false,
-            ..survivors
-                .or((!cluster.witnesses.is_empty()).then_some(field))
-                .map_or(usual, |it| Prospect::of(case, &it, Fault::Host, has_risks))
-        }
-        .forecast(
-            "host",
-            format!("the host of {primary} is lost"),
-            gate::feasible_by(&mut ranker, Fault::Host, None),
-        ),
+        with_leader,
+        with_host,
     ]
 }
 
-/// The observations as the next probes would leave them after the death of these servers.
+/// The forecasts once the primary is down. The fault has happened, so each one describes the present failover. `present` are
+/// the gate's refusals of this moment.
+pub fn of_outage(forecasts: Vec<Forecast>, present: &[Refusal]) -> Vec<Forecast> {
+    let Some(mut now) = forecasts.first().cloned() else { return forecasts };
+    let is_lasting = |it: &&Refusal| !it.is_passing() && !matches!(it, Refusal::NotDown { .. });
+    let refusals: Vec<Refusal> = present.iter().filter(is_lasting).cloned().collect();
+    if !refusals.is_empty() {
+        (now.to, now.possible_loss, now.catch_up_ms) = (None, None, Millis(0));
+        (now.refusals, now.awaits_probes, now.is_catch_up_open) = (refusals, false, false);
+    }
+    let same = |it: Forecast| Forecast { code: it.code, fault: it.fault, ..now.clone() };
+    forecasts.into_iter().map(same).collect()
+}
+
+/// The candidate and the refusals of a new leader that does not reach these servers and witnesses.
+fn under_next_leader(
+    case: Case<'_>,
+    lost: BTreeSet<&ServerName>,
+) -> (Option<ServerName>, Vec<Refusal>) {
+    let seen = after(case, lost);
+    let left = Case { seen: &seen, ..case };
+    let mut ranker = Ranker::new(left, Default::default());
+    let best = ranker.rank(&prospect::received(left)).best;
+    let refusals = gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None);
+    (best, refusals)
+}
+
+/// The observations as the next probes would leave them after the death of these servers and witnesses.
 fn after(case: Case<'_>, dead: BTreeSet<&ServerName>) -> ClusterView {
+    const WHY: &str = "it would be down";
     let (mut seen, at) = (case.seen.clone(), case.view.now);
-    for server in dead {
-        seen.observe(
-            Observation { server: server.clone(), at, seen: Err("it would be down".into()) },
-            at,
-        );
+    for name in dead {
+        if case.cluster.members.contains_key(name) {
+            seen.observe(Observation { server: name.clone(), at, seen: Err(WHY.into()) }, at);
+        } else if let Some(probe) = seen.witnesses.get_mut(name) {
+            probe.seen = Err(WHY.into());
+        }
     }
     seen
 }
 
 /// How the steps of a failover would go for the best candidate. The running primary is evidence for that.
+#[derive(Clone)]
 struct Prospect<'a> {
     case: Case<'a>,
     to: Option<ServerName>,

@@ -11,4 +11,5 @@ pub mod preflight;
 pub mod problem;
 pub mod protection;
 pub mod remedy;
+pub mod sight;
 pub mod witness;

@@ -4,7 +4,10 @@
 use crate::{
     decide::{
         case::Case,
-        rules::server::check::{self, Effect},
+        rules::server::{
+            chain,
+            check::{self, Effect},
+        },
         view::View,
     },
     model::{ClusterName, ServerDefinition, ServerName},
@@ -40,12 +43,9 @@ pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
 pub fn lags(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let lagging = |ServerDefinition { name, .. }: &ServerDefinition| {
-        let link =
-            case.facts(name)?.replica.as_ref().filter(|_| case.cluster.primary() != Some(name))?;
-        let what = format!(
-            "lags {} s behind, more than {lag_s} s",
-            link.lag_seconds.filter(|lag| *lag > lag_s)?
-        );
+        let lag =
+            chain::lag(case, name).filter(|it| *it > lag_s && !case.cluster.is_primary(name))?;
+        let what = format!("lags {lag} s behind, more than {lag_s} s");
         let remedy = "wait until it has caught up, and find the cause of the lag";
         Some(Finding { server: name.clone(), is_serious: true, what, remedy })
     };

@@ -90,6 +90,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     out.extend(crate::decide::rules::routing::vip::problems(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
+    out.extend(super::sight::problems(case));
     out.extend(crate::decide::rules::server::size::problems(case));
     out.extend(of_panics(view, seen));
     out.sort_by_key(|problem| !problem.is_critical());

@@ -12,7 +12,7 @@ use crate::{
 pub enum Level {
     /// No failover would work.
     Missing,
-    /// The leader did not answer, and the other managers cannot tell.
+    /// The leader did not answer, or the primary has stopped answering it.
     Unknown,
     /// A failover or switchover is running.
     Changing,
@@ -78,6 +78,8 @@ pub struct Signs {
     pub has_attempt: bool,
     pub lacks_primary: bool,
     pub is_primary_down: bool,
+    /// The leader has no current answer of the primary.
+    pub is_primary_silent: bool,
     pub do_commits_hang: bool,
     pub has_critical_problem: bool,
     /// A premise of a guarantee is false or not known.
@@ -130,6 +132,9 @@ impl Signs {
             has_attempt: cluster.attempt.is_some(),
             lacks_primary: cluster.primary().is_none(),
             is_primary_down: has(|it| matches!(it, Problem::PrimaryDown { .. })),
+            is_primary_silent: Case::of(view, name)
+                .zip(cluster.primary())
+                .is_some_and(|(case, it)| super::sight::current_facts(case, it).is_none()),
             do_commits_hang: has(|it| matches!(it, Problem::LastAckerLost { .. })),
             has_critical_problem: has(Problem::is_critical),
             has_risk: settled().any(|it| !it.check.stake.is_empty()),
@@ -159,6 +164,7 @@ pub enum Reason {
     CommitsHang,
     NoFailover,
     Outage,
+    PrimarySilent,
     Risk,
     TooLarge,
     Unchecked,
@@ -185,6 +191,7 @@ impl Reason {
             (signs.do_commits_hang, Self::CommitsHang),
             (!awaits_probes && settled().all(|it| !it.fails_over), Self::NoFailover),
             (signs.has_critical_problem, Self::Outage),
+            (signs.is_primary_silent, Self::PrimarySilent),
             (signs.has_risk, Self::Risk),
             (signs.exceeds_limit, Self::TooLarge),
             (signs.has_unknown_check, Self::Unchecked),
@@ -209,6 +216,7 @@ impl Reason {
             Self::CommitsHang => (Level::Missing, "commits_hang"),
             Self::NoFailover => (Level::Missing, "no_failover"),
             Self::Outage => (Level::AtRisk, "outage"),
+            Self::PrimarySilent => (Level::Unknown, "primary_silent"),
             Self::Risk => (Level::AtRisk, "risk"),
             Self::TooLarge => (Level::AtRisk, "too_large"),
             Self::Unchecked => (Level::Partial, "unchecked"),
@@ -239,7 +247,8 @@ mod tests {
     #[test]
     fn each_weakness_alone_ends_full_protection() {
         assert_eq!(level([FINE; 3], |_| {}), Level::Full);
-        let weaknesses: [fn(&mut Signs); 15] = [
+        let weaknesses: [fn(&mut Signs); 16] = [
+            |it| it.is_primary_silent = true,
             |it| it.has_rows_in_doubt = true,
             |it| it.lacks_quorum = true,
             |it| it.is_leader_silent = true,

@@ -39,6 +39,13 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
         return true;
     }
     let Some(server) = problem.server() else { return false };
+    if let Problem::ServerUnreachable { .. } = problem
+        && all
+            .iter()
+            .any(|it| matches!(it, Problem::ManagerCutOff { .. }) && it.server() == Some(server))
+    {
+        return true;
+    }
     if case.cluster.is_primary(server) {
         // A restart also switches semi-sync off.
         return matches!(problem, Problem::Requirement { .. })
