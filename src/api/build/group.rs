@@ -2,20 +2,17 @@
 
 use std::time::Duration;
 
-use conclave_core::model::Micros;
+use conclave_core::model::{Micros, Refusal, advice::Action};
 use conclave_raft::{MemberNode, Role, Status};
 
 use crate::api::{
-    document::{GroupDocument, Headline, Health, ManagerDocument, Situation},
+    document::{ActionDocument, GroupDocument, Headline, Health, ManagerDocument, Situation},
     handle::crowded_rack,
     kind::ManagerRole,
 };
 
 /// A manager that the leader has not heard for longer is shown as silent.
 const SILENT: Duration = Duration::from_secs(1);
-
-const WITHOUT_MAJORITY: &str = "Start the missing managers, or repair the network between them. Only if they are lost for good, run \
-    `conclave group restore` as docs/operating/disaster-recovery.md describes.";
 
 pub(super) fn document(raft: &Status) -> GroupDocument {
     let quorum = conclave_core::model::majority(raft.voters.len());
@@ -38,12 +35,7 @@ pub(super) fn document(raft: &Status) -> GroupDocument {
         id: raft.group.map(|group| group.to_string()).unwrap_or_default(),
         health,
         warnings: critical.into_iter().chain(warnings).collect(),
-        headline: minority.map(|cause| Headline {
-            situation: Situation::Outage,
-            cause,
-            remedy: WITHOUT_MAJORITY.into(),
-            command: None,
-        }),
+        headline: minority.map(headline),
         leader: raft.leader.as_ref().map(|leader| leader.id),
         term: raft.term,
         quorum,
@@ -104,6 +96,16 @@ fn own_role(role: Role) -> ManagerRole {
         Role::Learner => ManagerRole::Learner,
         Role::Stopped => ManagerRole::Stopped,
     }
+}
+
+fn headline(cause: String) -> Headline {
+    let advice = Refusal::NoQuorum.remedy().last(
+        Action::RestoreGroup,
+        "Only if they are lost for good, run {} as docs/operating/disaster-recovery.md describes.",
+    );
+    let no_cluster = "".into();
+    let (remedy, actions) = (advice.text(&no_cluster), ActionDocument::list(&advice, &no_cluster));
+    Headline { situation: Situation::Outage, cause, remedy, actions, command: None }
 }
 
 /// Why this manager of a group has no majority.

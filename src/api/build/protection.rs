@@ -33,7 +33,7 @@ pub(crate) fn complete(status: &mut StatusDocument) {
         for problem in
             cluster.problems.iter_mut().filter(|it| !it.reason.is(kind::Reason::OtherManager))
         {
-            problem.reason.remedy.clear();
+            (problem.reason.remedy, problem.reason.actions) = Default::default();
         }
         for forecast in &mut cluster.forecasts {
             *forecast = ForecastDocument {
