@@ -128,6 +128,7 @@ impl Supervisor {
             if SystemClock.now() >= start_due {
                 let age = SystemClock.now().since(paused_at).min(RECENT_START);
                 Box::pin(inspector.skipped_start(&agreed, server, (is_leader, age))).await;
+                Box::pin(inspector.failed_start(&agreed, server, is_leader)).await;
                 start_due = SystemClock.now().plus(START_CHECK);
             }
             drop(agreed);
@@ -275,6 +276,29 @@ impl Inspector<'_> {
             self.live.with(name, |seen| {
                 seen.skipped_starts.retain(|it| it != server);
                 seen.skipped_starts.extend(is_skipped.then(|| server.clone()));
+            });
+        }
+    }
+
+    /// Notes why the last start of a server that does not answer has failed, whoever has asked for that start.
+    async fn failed_start(&self, cluster: &ClusterState, server: &ServerName, is_leader: bool) {
+        let name = &cluster.definition.name;
+        let (had_failed, has_login) = self.live.with_probes(name, |seen| {
+            (seen.failed_starts.contains_key(server), seen.logins.get(server) == Some(&Ok(())))
+        });
+        let is_due = is_leader
+            && has_login
+            && cluster.attempt.is_none()
+            && self.live.uptime(name, server).is_none();
+        let began = SystemClock.now();
+        let error = match defined(cluster, server).filter(|_| is_due) {
+            Some(at) => self.remote.failed_start(&at, began.plus(HOST_AUDIT_DEADLINE)).await,
+            None => None,
+        };
+        if had_failed || error.is_some() {
+            self.live.with(name, |seen| {
+                seen.failed_starts.remove(server);
+                seen.failed_starts.extend(error.map(|it| (server.clone(), (began, it))));
             });
         }
     }

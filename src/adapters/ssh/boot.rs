@@ -1,12 +1,16 @@
-//! Asks a host when it has started, and whether it has tried to start a fenced mysqld.
+//! Asks a host when it has started, and what has become of the last start of its mysqld.
 
 use conclave_core::{
-    model::{Micros, Mono},
+    model::{Micros, Mono, rewind::NO_START},
     ports::Place,
 };
 
 use super::script::script;
-use super::{SshPort, shell::assign, unit::FIND};
+use super::{
+    SshPort,
+    shell::assign,
+    unit::{self, FIND, MYSQLD},
+};
 
 impl SshPort {
     /// Seconds since 1970, by the host's clock. `None`: the host does not answer.
@@ -14,6 +18,16 @@ impl SshPort {
         let script = script!("boot.sh").to_string();
         let printed = self.ask(place, "read the time of the boot", script, deadline).await.ok()?;
         printed.lines().find_map(|it| it.strip_prefix("booted ")?.parse().ok())
+    }
+
+    /// The first error of the last start of a server's mysqld, if the host says that this start has failed.
+    pub(crate) async fn failed_start(&self, place: &Place, deadline: Mono) -> Option<String> {
+        let unit = place.server.service.as_deref().unwrap_or_default();
+        let values = assign(&[("unit", unit), ("data_dir", &place.server.data_dir)]);
+        let script =
+            format!("{values}{MYSQLD}{FIND}{}{}", unit::failed_start(), script!("last_start.sh"));
+        let printed = self.ask(place, "read mysqld's last start", script, deadline).await.ok()?;
+        printed.lines().find_map(|it| it.strip_prefix(NO_START)).map(str::to_owned)
     }
 
     /// Whether a fence has kept the last start of this unit from running, and that start is younger than `age`.

@@ -10,7 +10,7 @@ use super::{
     restart::NOTE,
     restricted_start, save,
     shell::assign,
-    unit::{FIND, FIND_OPTIONS, MYSQLD},
+    unit::{self, FIND, FIND_OPTIONS, MYSQLD},
 };
 
 const SERVER_UUID: Script = script!("identity.sh");
@@ -83,7 +83,8 @@ pub(super) fn script(
             let values = place(tail) + &assign(&[("saved", &saved.path)]);
             let (repeated, cut) =
                 if is_mariadb { (AWAIT_RECOVERY, START_RECOVERY) } else { (REPEATED_CUT, CUT) };
-            format!("{values}{renewal}{MYSQLD}{FIND}{repeated}{UNSTARTED}{UNCUT}{cut}")
+            let errors = unit::failed_start();
+            format!("{values}{renewal}{MYSQLD}{FIND}{errors}{repeated}{UNSTARTED}{UNCUT}{cut}")
         }
         RewindCommand::RenewIdentity { next } => {
             format!("{}{MYSQLD}{FIND}renew_identity\n", renewal(next))

@@ -149,6 +149,8 @@ pub struct ClusterView {
     pub start_open: BTreeSet<ServerName>,
     /// The fenced servers whose unit an operator, a package or a boot has tried to start.
     pub skipped_starts: BTreeSet<ServerName>,
+    /// The servers whose hosts say that the last start of mysqld has failed: when this leader asked, and that start's first error.
+    pub failed_starts: BTreeMap<ServerName, (Mono, String)>,
     /// When this manager last saw the primary writable.
     pub seen_writable: Option<Mono>,
     /// The start time of its mysqld then.

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{Epoch, GtidSet, LogPoint, Micros, Saved, ServerName, StepKind};
 
+/// The beginning of the line with which a host reports that mysqld has given its start up. The first error of that start follows.
+pub const NO_START: &str = "mysqld does not start: ";
+
 /// The facts about a failover that the way back of its old primary needs. They outlast the history of failovers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Succession {

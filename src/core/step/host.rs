@@ -8,7 +8,7 @@ use crate::{
     decide::StepOrder,
     model::{
         HookCall, HookEvent, HostFault, Micros, Mono, Obstacle, Publication, ServerName,
-        StepEvidence, StepKind, StepOutcome, Vip,
+        StepEvidence, StepKind, StepOutcome, Vip, rewind::NO_START,
     },
     ports::{
         Certainty, Clock, HookOrder, Hooks, Place, PortError, Ports, Publisher, Remote,
@@ -76,7 +76,9 @@ pub(super) async fn run_remote<P: Ports>(ports: &P, order: &StepOrder, began: Mo
     }
     if outcome.is_none() {
         let failed = perform(ports, order, deadline, &mut text).await.err();
+        let no_start = text.lines().find(|line| line.starts_with(NO_START));
         outcome = failed.map(|error| on_host(&error));
+        outcome = outcome.or(no_start.map(|line| StepOutcome::failed(line.into())));
     }
     if outcome.is_none() && !holding.is_empty() {
         // No client waits for the VIP any more, so the remaining hosts get more time.
@@ -221,6 +223,9 @@ async fn perform<P: Ports>(
         }
         None => {
             for command in remote_commands(order) {
+                if !text.is_empty() {
+                    text.push('\n');
+                }
                 *text += &ports.remote().run(place, token, &command, deadline).await?;
             }
         }

@@ -4,7 +4,7 @@ use crate::{
     decide::StepOrder,
     model::{
         Known, LogMark, Mono, Saved, StepEvidence,
-        rewind::{Miss, Rewind, RewindTask, Tail},
+        rewind::{Miss, NO_START, Rewind, RewindTask, Tail},
     },
     ports::{Clock, PortError, Ports, Remote, RemoteCommand, RewindCommand, Trouble},
 };
@@ -77,6 +77,10 @@ pub(super) async fn perform<P: Ports>(
                     return Err(PortError::not_done(Trouble::Local, "the recovery does not end"));
                 }
             };
+            // The recovery has not begun, and is tried again.
+            if let Some(line) = said.lines().find(|it| it.starts_with(NO_START)) {
+                return Err(PortError::not_done(Trouble::Local, line));
+            }
             if let Some(line) = said.lines().find(|it| it.starts_with(Tail::UNRECOVERED)) {
                 return missed(Miss::Failed(line.into()));
             }

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2154
 systemctl reset-failed "$id" 2>/dev/null
-timeout 8 systemctl start "$id" 2>&1
+refusal=$(timeout 8 systemctl start "$id" 2>&1 | head -n 1)
 state=$(systemctl is-active "$id" 2>&1)
 echo "start: $id is $state"
-[ "$state" = active ] || [ "$state" = activating ] || exit 1
+[ "$state" = active ] || [ "$state" = activating ] || failed_start || echo "$no_start$id is $state${refusal:+: $refusal}"

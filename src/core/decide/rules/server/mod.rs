@@ -34,6 +34,7 @@ pub mod readiness;
 pub mod requirement;
 pub(crate) mod saving;
 pub(crate) mod size;
+pub mod start;
 pub mod stopped;
 pub mod traits;
 pub(crate) mod tries;

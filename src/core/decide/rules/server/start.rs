@@ -1,0 +1,35 @@
+//! Says why a server's mysqld does not start, in its own words.
+
+use crate::{
+    decide::case::Case,
+    model::{Micros, ServerName, StepRun, rewind::NO_START},
+};
+
+/// Pause between a step and the repetition of a start that has failed after that step.
+const REPEAT: Micros = Micros(5_000_000);
+
+/// A start that runs for longer is past the failure of an earlier one.
+const EARLY: Micros = Micros(10_000_000);
+
+/// The first error of the last start of a server that does not answer, if that start has failed.
+pub fn failure<'a>(case: Case<'a>, server: &ServerName) -> Option<&'a str> {
+    let Case { view, cluster, seen } = case;
+    let task = cluster.repairs.get(server).filter(|task| {
+        seen.running.get(&task.id).is_none_or(|began| view.now.since(*began) < EARLY)
+    });
+    let of_task = task.and_then(|it| it.runs.iter().rfind(|run| run.outcome.is_some()));
+    let of_host = || seen.failed_starts.get(server).map(|(_, why)| why.as_str());
+    of_task.and_then(error_of).or_else(of_host).filter(|_| case.facts(server).is_none())
+}
+
+/// The error of a run that could not start mysqld.
+pub(crate) fn error_of(run: &StepRun) -> Option<&str> {
+    run.outcome.as_ref()?.why()?.strip_prefix(NO_START)
+}
+
+/// Whether a start has failed after its step had ended, as on a unit of `Type=simple` or in a long crash recovery.
+pub(crate) fn is_to_be_repeated(case: Case<'_>, server: &ServerName) -> bool {
+    let Case { seen, .. } = case;
+    let failed = seen.failed_starts.get(server);
+    failed.is_some_and(|(at, _)| seen.ended.values().all(|ended| ended.plus(REPEAT) <= *at))
+}
