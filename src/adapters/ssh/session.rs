@@ -18,6 +18,7 @@ use conclave_core::{
 use russh::{
     ChannelMsg, Preferred, cipher,
     client::{self, Handle},
+    kex,
     keys::{HashAlg, PublicKeyOrCertificate, known_hosts::learn_known_hosts_path},
 };
 
@@ -42,6 +43,25 @@ const CIPHERS: &[cipher::Name] = &[
     cipher::AES_256_CTR,
     cipher::AES_192_CTR,
     cipher::AES_128_CTR,
+];
+/// russh's own list lacks the NIST curves and the large groups, and a strict FIPS policy allows only those. The slow ones come last.
+const KEY_EXCHANGES: &[kex::Name] = &[
+    kex::MLKEM768X25519_SHA256,
+    kex::CURVE25519,
+    kex::CURVE25519_PRE_RFC_8731,
+    kex::ECDH_SHA2_NISTP256,
+    kex::ECDH_SHA2_NISTP384,
+    kex::ECDH_SHA2_NISTP521,
+    kex::SNTRUP761X25519_SHA512,
+    kex::SNTRUP761X25519_SHA512_OPENSSH,
+    kex::DH_GEX_SHA256,
+    kex::DH_G14_SHA256,
+    kex::DH_G16_SHA512,
+    kex::DH_G18_SHA512,
+    kex::EXTENSION_SUPPORT_AS_CLIENT,
+    kex::EXTENSION_SUPPORT_AS_SERVER,
+    kex::EXTENSION_OPENSSH_STRICT_KEX_AS_CLIENT,
+    kex::EXTENSION_OPENSSH_STRICT_KEX_AS_SERVER,
 ];
 /// What has come for one channel and is not read yet, in messages of up to 32 kB: more than is ever asked for at
 /// once, as a channel that is full holds up all others.
@@ -260,7 +280,8 @@ impl KeyRing {
             prepared.map_err(|why| PortError::not_done(Trouble::Local, why))?;
         let Destination { target, wants_proxy, .. } = destination;
         let label = label(&target);
-        let default = Preferred { cipher: CIPHERS.into(), ..Preferred::default() };
+        let default =
+            Preferred { cipher: CIPHERS.into(), kex: KEY_EXCHANGES.into(), ..Preferred::default() };
         let preferred = match &host_keys.known {
             Some(known) => Preferred { key: known.preferred(&default.key).into(), ..default },
             None => default,
