@@ -320,6 +320,8 @@ impl MysqlSession {
 
 /// The plugin is installed already.
 const IS_THERE: u16 = 1125;
+/// `mysql.plugin` has a row for a plugin that is not loaded, as after the load of a full dump. Older releases report the duplicate key.
+const IS_LISTED: [u16; 2] = [3883, 1062];
 
 /// The thread to be ended has ended by itself.
 const NO_THREAD: u16 = 1094;
@@ -406,16 +408,44 @@ impl MysqlSession {
         let is_super = self.let_go(what, deadline).await?;
         let mut installed = Ok(());
         for sql in statements {
-            match self.wire.run(&sql, deadline).await {
-                Ok(_) => {}
-                Err(fault) if fault.code() == Some(IS_THERE) => {}
-                Err(fault) => installed = Err(self.failed(&fault, what)),
+            if let Err(error) = self.install_plugin(what, &sql, deadline).await {
+                installed = Err(error);
             }
         }
         if is_super {
             self.set_super(true, what, deadline).await?;
         }
         installed
+    }
+
+    async fn install_plugin(
+        &mut self,
+        what: &str,
+        sql: &str,
+        deadline: Mono,
+    ) -> Result<(), PortError> {
+        let mut answer = self.wire.run(sql, deadline).await;
+        let is_listed =
+            answer.as_ref().is_err_and(|it| it.code().is_some_and(|it| IS_LISTED.contains(&it)));
+        if let Some(name) = sql.split(' ').nth(2).filter(|_| is_listed) {
+            // UNINSTALL PLUGIN refuses a plugin that is not loaded.
+            let delete = format!(
+                "SET @logs = @@SESSION.sql_log_bin, SESSION sql_log_bin = 0; DELETE FROM mysql.plugin WHERE name = {}",
+                super::dialect::quote(name)
+            );
+            let deleted = self.wire.run(&delete, deadline).await;
+            let restored = self.wire.run("SET SESSION sql_log_bin = @logs", deadline).await;
+            if let Err(fault) = deleted.and(restored) {
+                let what =
+                    format!("{what} (mysql.plugin lists {name}, so a restart of mysqld loads it)");
+                return Err(self.failed(&fault, &what));
+            }
+            answer = self.wire.run(sql, deadline).await;
+        }
+        match answer {
+            Err(fault) if fault.code() != Some(IS_THERE) => Err(self.failed(&fault, what)),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     /// Over a connection of its own, as for a marker: it waits for acknowledgements. An account of that
