@@ -35,6 +35,8 @@ pub(super) struct Sorted {
     source: Option<Source>,
     /// The server that answered the channel last, if it is another one of the cluster than `source`.
     impostor: Option<Source>,
+    /// The channel has another address than the definition has for `source`.
+    is_alias: bool,
     outside: Vec<Channel>,
 }
 
@@ -112,7 +114,9 @@ impl Sorted {
         let has_answered = |it: &&Source| it.uuid.as_ref() == own.map(|own| &own.source_uuid);
         let is_misled = source.is_some_and(|it| it.uuid.is_some() && !has_answered(&it));
         let impostor = sources.iter().find(has_answered).filter(|_| is_misled);
-        Self { source: source.cloned(), impostor: impostor.cloned(), outside }
+        let is_alias =
+            own.zip(source).is_some_and(|(own, it)| (&own.host, own.port) != (&it.host, it.port));
+        Self { source: source.cloned(), impostor: impostor.cloned(), is_alias, outside }
     }
 
     /// The facts name the source by its address in the definition, whatever name the link uses.
@@ -121,11 +125,8 @@ impl Sorted {
         let is_connected = facts.replica.as_ref().is_some_and(|it| it.receiver == Receiver::On);
         let source = self.impostor.filter(|_| is_connected).or(self.source);
         if let Some((link, source)) = facts.replica.as_mut().zip(source) {
-            // A link that fails at a former address of its source keeps that address, so that a repair task repoints it.
-            let has_failed = link.receiver == Receiver::Connecting && link.receiver_error.is_some();
-            if !has_failed || names::is_address_of(&link.source_host, &source.host) != Some(false) {
-                (link.source_host, link.source_port) = (source.host, source.port);
-            }
+            facts.conditions.has_source_alias = self.is_alias;
+            (link.source_host, link.source_port) = (source.host, source.port);
         }
         facts.conditions.outside_channels = self.outside;
     }

@@ -413,6 +413,9 @@ pub struct ReplicaSettings {
 pub struct Conditions {
     /// Channels other than the cluster's own. No step changes them.
     pub outside_channels: Vec<Channel>,
+    /// The cluster's channel has another address than the definition has for its source. The facts show the definition's.
+    #[serde(default, skip_serializing_if = "super::is_no")]
+    pub has_source_alias: bool,
     /// A session has started or stopped replication since mysqld started. So a thread that is off
     /// now was not left off by the restart.
     pub were_threads_switched: bool,
@@ -595,6 +598,13 @@ impl ReplicaFacts {
 }
 
 impl ServerFacts {
+    /// Whether the receiver has failed to connect to an address that the definition does not have for its source.
+    pub(crate) fn fails_at_alias(&self) -> bool {
+        let has_failed =
+            |it: &ReplicaFacts| it.receiver != Receiver::On && it.receiver_error.is_some();
+        self.conditions.has_source_alias && self.replica.as_ref().is_some_and(has_failed)
+    }
+
     /// Its receiver runs or tries to connect.
     pub fn replica_is_running(&self) -> bool {
         self.replica.as_ref().is_some_and(|replica| replica.receiver != Receiver::Off)

@@ -288,10 +288,12 @@ pub(super) fn aim(
     }
     let (host, port) = (place.server.host.clone(), place.server.port);
     if let Some(replica) = &facts.replica {
-        if (&replica.source_host, replica.source_port) == (&host, port) {
+        let is_its_source = (&replica.source_host, replica.source_port) == (&host, port);
+        if is_its_source && !run.leaves_alias(order.is_repair, facts) {
             return None;
         }
-        let mapping = theirs.executed.place_in(&replica.source_uuid);
+        // Nothing more can be read from an address that has gone.
+        let mapping = theirs.executed.place_in(&replica.source_uuid).filter(|_| !is_its_source);
         let next = match mapping.filter(|mapping| order.is_repair || replica.applied_to == *mapping)
         {
             Some(mapping) => read_on(&order.readable, replica, mapping, run),

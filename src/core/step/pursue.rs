@@ -365,6 +365,10 @@ impl<P: Ports> Pursuit<'_, P> {
             self.notes.waited_for = acks_waited_for(order, facts);
             self.run.is_applier_held = goal::is_applier_held(order, facts);
             self.run.is_receiver_held = goal::is_receiver_held(order, facts);
+            self.run.was_connecting = facts
+                .replica
+                .as_ref()
+                .is_some_and(|it| it.receiver == crate::model::Receiver::Connecting);
             return;
         };
         // One large transaction may take long to arrive from a donor.

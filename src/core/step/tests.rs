@@ -445,6 +445,27 @@ fn replica_that_is_far_behind_follows_at_once_where_its_applier_may_run_on() {
     assert_eq!(next(follow(true), &old), Next::Wait);
 }
 
+#[test]
+fn repair_gives_a_channel_the_defined_host_only_if_its_own_address_leads_nowhere() {
+    let next = |receiver, has_error: bool, was_connecting| {
+        let mut facts = replica_of(3, |link| {
+            link.receiver = receiver;
+            link.receiver_error = has_error.then(|| (2003, "no route to host".into()));
+        });
+        facts.conditions.has_source_alias = true;
+        let order = StepOrder { primary: Some(name(3)), is_repair: true, ..order(2, follow(true)) };
+        let seen = BTreeMap::from([(name(3), primary_facts(3, run(1, 9)))]);
+        next(&order, &facts, &seen, &Run { was_connecting, ..after(1) })
+    };
+    let (host, account) = ("10.0.0.3".into(), "repl2".into());
+    let repoint = Next::Act(SqlAction::RepointReceiver { host, port: 3306, account });
+    assert_eq!(next(Receiver::Connecting, false, true), Next::Act(SqlAction::StopReceiver));
+    assert_eq!(next(Receiver::Off, false, true), repoint);
+    assert_eq!(next(Receiver::Off, true, false), repoint);
+    assert_eq!(next(Receiver::Off, false, false), Next::Act(SqlAction::StartReplica));
+    assert_eq!(next(Receiver::On, false, false), Next::Met);
+}
+
 /// The candidate of a switchover has yet to apply what a former primary wrote: the one in force has it.
 #[test]
 fn follow_waits_for_a_candidate_that_lacks_what_the_primary_has_of_another_server() {

@@ -1,7 +1,7 @@
 //! The input and the answer of every goal's rule.
 
 use crate::{
-    model::{GtidSet, Micros, Rescue},
+    model::{GtidSet, Micros, Rescue, ServerFacts},
     ports::SqlAction,
 };
 
@@ -46,6 +46,8 @@ pub struct Run {
     pub is_applier_held: bool,
     /// [`super::is_receiver_held`], at the first probe of this run.
     pub is_receiver_held: bool,
+    /// The receiver was trying to connect at the first probe of this run.
+    pub was_connecting: bool,
     /// This run has stopped the applier.
     pub has_stopped_applier: bool,
     /// This run has started the receiver. Until then, the receiver's last error may be about another source.
@@ -65,4 +67,13 @@ pub struct Run {
     pub candidate_rate: Option<u64>,
     /// The number of witnesses among the goal's ackers that acknowledge the primary's commits.
     pub witnesses: usize,
+}
+
+impl Run {
+    /// Whether a repair task gives the channel the definition's address of its source, because its own address leads nowhere. An
+    /// address that drops packets shows no error for a minute.
+    pub(crate) fn leaves_alias(&self, is_repair: bool, facts: &ServerFacts) -> bool {
+        is_repair
+            && (facts.fails_at_alias() || facts.conditions.has_source_alias && self.was_connecting)
+    }
 }

@@ -502,6 +502,7 @@ pub(super) fn aim(
     if (replica.source_host.as_str(), replica.source_port) == address
         && replica.auto_position
         && !replica.account.is_empty()
+        && !run.leaves_alias(order.is_repair, facts)
     {
         return None;
     }

@@ -97,6 +97,7 @@ pub(super) fn repair(
                 || is_shut_out
                 || is_half
                 || is_denied
+                || facts.fails_at_alias()
                 || ackers::oversleeps(case, server, replica)
         }
     };
