@@ -179,7 +179,10 @@ fn maintenance(cluster: &ClusterState) -> Option<Headline> {
             (format!("paused by {}", pause.by()), cluster.pause_ends_ms, end(Action::Resume))
         }
         None => cluster.members.iter().find_map(|(server, member)| {
-            let cause = format!("{server} is drained by {}", member.left_out.as_ref()?.words());
+            let mut cause = format!("{server} is drained by {}", member.left_out.as_ref()?.words());
+            if member.drained_by().is_some() && !member.drain_reason.is_empty() {
+                cause += &format!(" ({})", member.drain_reason);
+            }
             Some((cause, member.drain_ends_ms, end(Action::Undrain).on(server)))
         })?,
     };
