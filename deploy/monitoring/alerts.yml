@@ -57,6 +57,14 @@ groups:
           severity: warning
         annotations:
           summary: "A failover of {{ $labels.cluster }} has ended as {{ $labels.outcome }}. Run: conclave report {{ $labels.cluster }}"
+      # The alert above is still firing at a second failover, so that one would send no message.
+      - alert: ConclaveFailedOverAgain
+        expr: max by (cluster) (changes(conclave_attempts_total{kind="failover",outcome="promoted"}[10m]) - resets(conclave_attempts_total{kind="failover",outcome="promoted"}[10m])) > 1
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }} has failed over again within ten minutes. Run: conclave history {{ $labels.cluster }}"
       - alert: ConclavePublisherDown
         expr: max by (cluster, publisher) (conclave_publisher_up) == 0
         for: 2m

@@ -70,6 +70,18 @@ tests:
           - exp_labels: {severity: warning, cluster: app1, outcome: promoted}
             exp_annotations: {summary: "A failover of app1 has ended as promoted. Run: conclave report app1"}
 
+  - name: a second failover after two minutes has an alert of its own
+    interval: 1m
+    input_series:
+      - {series: 'conclave_attempts_total{cluster="app1",kind="failover",outcome="promoted"}', values: 3x4 0x4 1 1 2x5}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: ConclaveFailedOverAgain, exp_alerts: []}
+      - eval_time: 13m
+        alertname: ConclaveFailedOverAgain
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: app1}
+            exp_annotations: {summary: "app1 has failed over again within ten minutes. Run: conclave history app1"}
+
   - name: a risk and an outage page, and maintenance does not
     interval: 1m
     input_series:
