@@ -27,7 +27,7 @@ case $purpose in
 --build) needs+=(cc:gcc cc:libc6-dev) ;;
 --tests | --all-tests)
     needs+=(shellcheck:shellcheck npm:npm openssl:openssl sysbench:sysbench sudo:sudo script:bsdutils strip:binutils)
-    needs+=(curl:curl prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
+    needs+=(curl:curl jq:jq prometheus:prometheus promtool:prometheus chromium:chromium chromedriver:chromium-driver)
     needs+=(haproxy:haproxy ndptool:libndp-tools etcd:etcd-server named:bind9 nsupdate:bind9-dnsutils sqlite3:sqlite3)
     ;;
 --fast) needs=(cc:gcc cc:libc6-dev ssh:openssh-client ssh-keygen:openssh-client) ;;

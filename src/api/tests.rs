@@ -1,5 +1,6 @@
 //! Tests of documents as people and programs read them, whole.
 
+mod changes;
 mod fields;
 mod verdict;
 pub(super) mod witness;

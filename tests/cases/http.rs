@@ -265,6 +265,11 @@ fn each_role_can_do_its_own_calls_on_every_manager_and_each_change_is_audited() 
         wanted.map(|(text, failed)| (text.to_owned(), failed))
     );
 
+    for changed in [true, false] {
+        let answer = group.post(2, "app1/resume", "{}", &operator);
+        assert_eq!(answer, (200, json!({"changed": changed})));
+    }
+
     let renewed = group.token("renew pager");
     group.wait_status(&operator, 401);
     let export = group.local.path("export.json");

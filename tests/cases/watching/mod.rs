@@ -1,5 +1,6 @@
 //! A real Prometheus and a real browser watch a failover.
 
+mod alerts;
 mod blind;
 mod browser;
 mod outage;

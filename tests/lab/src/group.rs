@@ -493,6 +493,16 @@ impl<'a> Group<'a> {
         host.spawn(self.program(), &all, &[], &host.dir().join("log").join("cli.log"))
     }
 
+    /// Starts the command line on the client's host, asking any manager, and does not wait for it.
+    ///
+    /// # Errors
+    /// The process cannot be started.
+    pub fn start_logged(&self, args: &[&str], log: &std::path::Path) -> Result<Process> {
+        let address = |name: &String| Ok(format!("{}:{PORT}", self.lab.host(name)?.ip()));
+        let managers = self.names().iter().map(address).collect::<Result<Vec<_>>>()?.join(",");
+        self.lab.host("client")?.spawn(self.program(), &self.arguments(&managers, args), &[], log)
+    }
+
     /// Starts the command line on the client's host, and does not wait for it. Its output is the log `terminal`.
     ///
     /// # Errors

@@ -34,6 +34,7 @@ pub struct Webhook {
 struct State {
     is_library: bool,
     newest: Mutex<Value>,
+    alerts: Mutex<Vec<Value>>,
     wrong_signatures: AtomicUsize,
 }
 
@@ -64,6 +65,11 @@ impl Webhook {
     /// Counts the messages that it has refused for their signature.
     pub fn wrong_signatures(&self) -> usize {
         self.state.wrong_signatures.load(Relaxed)
+    }
+
+    /// The alerts of all messages with a right signature, also of stale ones.
+    pub fn alerts(&self) -> Vec<Value> {
+        self.state.alerts.lock().expect("no panic while held").clone()
     }
 
     /// The newest message that it has accepted.
@@ -98,6 +104,8 @@ fn receive(mut stream: &TcpStream, gate: &Gate, state: &State) -> io::Result<()>
     let message: Value = serde_json::from_slice(&body)?;
     let rank = |message: &Value| ["epoch", "term", "sequence"].map(|key| message[key].as_u64());
     let mut newest = state.newest.lock().expect("no panic while held");
+    let alert = message.get("alert").filter(|_| offered.contains(&&*signature));
+    state.alerts.lock().expect("no panic while held").extend(alert.cloned());
     let status = if !offered.contains(&&*signature) {
         state.wrong_signatures.fetch_add(1, Relaxed);
         "401 Unauthorized"
