@@ -202,7 +202,7 @@ pub(super) fn sentence(error: &Error) -> String {
 
 fn io_sentence(error: &std::io::Error) -> String {
     match error.kind() {
-        ErrorKind::ConnectionRefused => "connection refused".into(),
+        ErrorKind::ConnectionRefused => conclave_core::model::Observation::REFUSED.into(),
         ErrorKind::ConnectionReset => "connection reset".into(),
         ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe => {
             "the server closed the connection".into()

@@ -7,7 +7,7 @@ use conclave_core::{
         ClusterView, View,
         case::Case,
         rules::{
-            server::{chain, hold},
+            server::{chain, hold, start},
             status::sight,
         },
     },
@@ -231,6 +231,10 @@ impl<'a> Found<'a> {
 
     fn state(&self, name: &ServerName, facts: Option<&ServerFacts>, errors: Errors) -> String {
         let Some(facts) = facts else {
+            let case = Case { view: self.view, cluster: self.cluster, seen: self.seen };
+            if start::failure(case, name).is_some() {
+                return "does not start".into();
+            }
             return match self.seen.observations.get(name) {
                 None => "not looked at yet".into(),
                 Some(look) => match &look.seen {

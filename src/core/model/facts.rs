@@ -891,3 +891,8 @@ pub struct Observation {
     /// What was seen, or why nothing was.
     pub seen: Result<ServerFacts, String>,
 }
+
+impl Observation {
+    /// The words in the error of a probe whose connection the host has refused.
+    pub const REFUSED: &str = "connection refused";
+}

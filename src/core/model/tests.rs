@@ -49,7 +49,7 @@ fn problems() -> Vec<Problem> {
         Problem::PrimaryReadOnly { primary: primary.clone() },
         Problem::GuardCutOff { primary: primary.clone() },
         Problem::TwoWritable { primary: primary.clone(), other: server() },
-        Problem::LastAckerLost { primary: primary.clone(), waiting: 4 },
+        Problem::LastAckerLost { primary: primary.clone(), waiting: 4, cut_off: Vec::new() },
         Problem::AcksLost { primary: primary.clone(), waiting: 4 },
         Problem::AcksLowered { primary: primary.clone(), acks: 0, wanted: 1 },
         Problem::AckerDropped { server: server(), primary },

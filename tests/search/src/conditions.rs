@@ -102,7 +102,8 @@ pub static CONDITIONS: &[Condition] = &[
     replica("no_new_connections", "SERVER takes no new connections", &[(Here, NewConnections(false))])
         .repair(&[(Here, NewConnections(true))]),
     replica("stopped_receiver", "the receiver of SERVER is stopped", &[(Here, Sql("STOP REPLICA IO_THREAD"))]).stops_acks(),
-    replica("stopped_applier", "the applier of SERVER is stopped", &[(Here, Sql("STOP REPLICA SQL_THREAD"))]),
+    replica("stopped_applier", "the applier of SERVER is stopped", &[(Here, Sql("STOP REPLICA SQL_THREAD"))])
+        .repair(&[(Here, Sql("START REPLICA SQL_THREAD"))]),
     replica("broken_applier", "the applier of SERVER has stopped at a duplicate key", &[
         (Here, Sql("START REPLICA SQL_THREAD")),
         (Here, Local("SET sql_log_bin = 0; INSERT INTO app.t (id) VALUES (1SERVER_ID)")),

@@ -133,7 +133,7 @@ fn last_acker_lost_is_critical_and_the_missing_sides_are_named() {
         semi_sync(facts).waiting = 4;
     }
     let expected = [
-        Problem::LastAckerLost { primary: name(1), waiting: 4 },
+        Problem::LastAckerLost { primary: name(1), waiting: 4, cut_off: Vec::new() },
         requirement(2, "semi-sync active on its replication connection"),
         requirement(3, "semi-sync active on its replication connection"),
     ];

@@ -58,6 +58,23 @@ codes! {
         is_critical: true,
     }
 
+    /// Its host refuses the managers, and a replica has not noticed an end of mysqld. Programs see the code of
+    /// [`Self::PrimaryUnreachable`].
+    PrimaryRefuses { primary: ServerName, by: Vec<ServerName> } => {
+        code: "problem.primary_unreachable",
+        server: Some(primary),
+        sentence: format!(
+            "primary {primary} refuses connections, and {} {} not lost the connection to it yet",
+            names(by),
+            verb(by, "has", "have")
+        ),
+        cause: "mysqld has ended or no longer listens, or a firewall rule rejects the managers.",
+        remedy: now(Wait(Goal::Check), "The managers count SERVER as down once a majority is refused and no replica receives from it.")
+            .or(Repair, "If its mysqld runs, look for a firewall rule that rejects the managers."),
+        examples: None::<Self>,
+        is_critical: true,
+    }
+
     /// Some managers do not reach it.
     PrimaryDoubtful { primary: ServerName, down: usize, voters: usize } => {
         code: "problem.primary_doubtful",
@@ -123,15 +140,18 @@ codes! {
     }
 
     /// Commits wait for acknowledgements and no acker is connected.
-    LastAckerLost { primary: ServerName, waiting: u32 } => {
+    LastAckerLost { primary: ServerName, waiting: u32, #[serde(default)] cut_off: Vec<ServerName> } => {
         code: "problem.last_acker_lost",
         server: Some(primary),
-        sentence: match waiting {
-            0 => format!("commits on {primary} hang: too few semi-sync replicas are connected"),
-            _ => format!(
-                "commits on {primary} hang: {waiting} session(s) wait for a semi-sync \
-                 acknowledgement, and too few semi-sync replicas are connected"
-            ),
+        sentence: {
+            let why = match cut_off.is_empty() {
+                true => "too few semi-sync replicas are connected".into(),
+                false => format!("{} {} nothing from it", names(cut_off), verb(cut_off, "receives", "receive")),
+            };
+            match waiting {
+                0 => format!("commits on {primary} hang: {why}"),
+                _ => format!("commits on {primary} hang: {waiting} session(s) wait for a semi-sync acknowledgement, and {why}"),
+            }
         },
         cause: "The primary answers pings, but too few semi-sync replicas (ackers) are connected, so \
             commits wait. last_acker in [policy] sets the reaction after last_acker_ms. \
@@ -140,7 +160,7 @@ codes! {
         remedy: now(Repair, "Start or repair a replica that has acker = true, and the commits continue.")
             .last(Repair, "If no replica can be repaired in time, set last_acker = \"lower\" and last_acker_ms = 1000 in [policy]; a \
                 failover can then lose writes."),
-        examples: [Self::LastAckerLost { primary: "db1".into(), waiting: 12 }],
+        examples: [Self::LastAckerLost { primary: "db1".into(), waiting: 12, cut_off: Vec::new() }],
         is_critical: true,
     }
 
@@ -219,6 +239,20 @@ codes! {
             login.",
         remedy: now(StartMysqld, "Start mysqld on SERVER, or check the network and the managers' MySQL account and password."),
         examples: [Self::ServerUnreachable { server: "db2".into(), why: "connection refused".into() }],
+    }
+
+    /// `why` is the first error of the last start of its mysqld.
+    StartFailed { server: ServerName, why: String } => {
+        code: "problem.start_failed",
+        server: Some(server),
+        sentence: format!("mysqld on {server} does not start: {why}"),
+        cause: "The last start of mysqld has failed. The message quotes the first error of that start, from the error log or \
+            the journal.",
+        remedy: now(Repair, "Remove the cause of that error.").and(StartMysqld, "Then start mysqld on SERVER."),
+        examples: [Self::StartFailed {
+            server: "db1".into(),
+            why: "[ERROR] [MY-000067] [Server] unknown variable 'query_cache_size=0'.".into(),
+        }],
     }
 
     /// Its host cannot be logged in to: it cannot be fenced, nor take an address.

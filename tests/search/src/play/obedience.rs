@@ -161,6 +161,7 @@ impl Play<'_> {
             ("bring_host_back", _) => Act::HostUp,
             ("kill_mysqld" | "stop_mysqld", _) => Act::Kill,
             ("sql", "START REPLICA") => Act::Sql("START REPLICA"),
+            ("sql", "START REPLICA IO_THREAD") => Act::Sql("START REPLICA IO_THREAD"),
             _ => return (!action.args.is_empty()).then(|| Order::Run(action.args.join(" "))),
         };
         Some(Order::Do(act, action.server.clone().filter(|it| !self.lost.contains(it))?))

@@ -61,6 +61,7 @@ pub(crate) fn copy(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     let Case { view, cluster, .. } = case;
     if !cluster.definition.policy.heal
         || member.left_out.is_some()
+        || crate::decide::rules::server::hold::of(cluster, case.seen, server).is_some()
         || cluster.is_primary(server)
         || case.facts(server).is_none()
         || case.facts(cluster.primary()?).is_none()

@@ -77,6 +77,11 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         return out;
     }
     out.refusals.extend(standstill(case, server));
+    let hold = crate::decide::rules::server::hold::of(cluster, seen, server);
+    out.refusals.extend(
+        hold.filter(|_| discard == Discard::Proved)
+            .map(|it| format!("{server} may have the only copy of some rows: {}", it.sentence())),
+    );
     // A request ends a drain. The errant transactions of a drained server are not examined before that.
     let is_examined = matches!(member.standing, Standing::Quarantined { saved: Some(_), .. })
         || matches!(member.standing, Standing::Former { .. })

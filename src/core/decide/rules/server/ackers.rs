@@ -213,12 +213,14 @@ pub(crate) fn resist_waking(case: Case<'_>) -> bool {
 /// waits for. One that was stopped by hand, or that is turned away, does not count: it would not follow
 /// another primary either.
 pub fn are_cut_off(case: Case<'_>, span: Micros) -> bool {
+    let cut_off = cut_off(case, span);
+    let primary_term = case.cluster.primary_term().filter(|primary_term| primary_term.acks > 0);
+    primary_term.is_some_and(|it| it.ack_quorum().needs_one_of(|name| cut_off.contains(name)))
+}
+
+/// The ackers that have asked the primary in vain for so long.
+pub(crate) fn cut_off(case: Case<'_>, span: Micros) -> Vec<ServerName> {
     let Case { seen, .. } = case;
-    let Some(primary_term) =
-        case.cluster.primary_term().filter(|primary_term| primary_term.acks > 0)
-    else {
-        return false;
-    };
     let absent = |name: &ServerName| {
         let since = seen.absent.get(name);
         since.map_or(Micros(0), |since| case.view.now.since(*since))
@@ -238,7 +240,8 @@ pub fn are_cut_off(case: Case<'_>, span: Micros) -> bool {
         !is_turned_away && in_vain(name).is_some_and(|waited| waited >= span)
             || has_lost_primary && absent(name) >= span
     };
-    primary_term.ack_quorum().needs_one_of(|name| is_cut_off(&name))
+    let ackers = case.cluster.primary_term().into_iter().flat_map(|it| &it.ackers);
+    ackers.filter(is_cut_off).cloned().collect()
 }
 
 /// Whether the other ackers are too few for a commit. A quarantine ends only for ackers that stay away.

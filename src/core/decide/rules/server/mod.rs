@@ -30,6 +30,7 @@ pub mod no_log_updates;
 pub mod owner;
 pub mod peak;
 pub mod places;
+pub(crate) mod reach;
 pub mod readiness;
 pub mod requirement;
 pub(crate) mod saving;

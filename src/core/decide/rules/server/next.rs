@@ -44,6 +44,8 @@ pub(crate) enum Awaited {
     Attempt,
     /// A majority has not voted the primary down.
     Votes,
+    /// The primary refuses connections, and the votes or the replicas do not show its end yet.
+    Verdict,
     /// Another server does not replicate yet.
     Healing,
     /// The pause between two passes of `conclave verify`.
@@ -67,6 +69,8 @@ pub(crate) enum Cause {
     CopyRefused,
     /// An operator has stopped its replication threads.
     ThreadsStopped,
+    /// A person holds its applier.
+    Held,
     /// Its applier has failed on a transaction.
     ApplierError,
     /// Its applier cannot read the relay log, and the primary still has those transactions.

@@ -1,5 +1,6 @@
 //! Says why a server's mysqld does not start, in its own words.
 
+use super::member;
 use crate::{
     decide::case::Case,
     model::{Micros, ServerName, StepRun, rewind::NO_START},
@@ -27,9 +28,16 @@ pub(crate) fn error_of(run: &StepRun) -> Option<&str> {
     run.outcome.as_ref()?.why()?.strip_prefix(NO_START)
 }
 
+/// Whether the managers go on starting the server.
+pub(crate) fn is_by_managers(case: Case<'_>, server: &ServerName) -> bool {
+    case.cluster.members.get(server).is_some_and(|it| it.rejoin.is_some())
+        && case.cluster.definition.server(server).is_some_and(member::can_start)
+}
+
 /// Whether a start has failed after its step had ended, as on a unit of `Type=simple` or in a long crash recovery.
 pub(crate) fn is_to_be_repeated(case: Case<'_>, server: &ServerName) -> bool {
     let Case { seen, .. } = case;
     let failed = seen.failed_starts.get(server);
-    failed.is_some_and(|(at, _)| seen.ended.values().all(|ended| ended.plus(REPEAT) <= *at))
+    is_by_managers(case, server)
+        && failed.is_some_and(|(at, _)| seen.ended.values().all(|ended| ended.plus(REPEAT) <= *at))
 }

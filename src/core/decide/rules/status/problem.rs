@@ -11,7 +11,7 @@ use crate::{
                 successor,
                 verdict::{self, Outcome},
             },
-            failover::{prospect, rescue, stuck},
+            failover::{gate, prospect, rescue, stuck},
             repair::{rejoin, tasks},
             routing::publisher,
             server::{
@@ -19,17 +19,17 @@ use crate::{
                 check::{self, Subject},
                 errant, filter,
                 fitness::{self, Unfit},
-                history, hosts, identity, lease, member,
+                history, hold, hosts, identity, lease, member,
                 next::{Cause, Next},
-                places, readiness,
+                places, reach, readiness, start,
             },
         },
         view::{ClusterView, View},
     },
     model::{
-        Applier, Blocker, ClusterName, Discard, Hearing, ManagerId, Micros, Millis, MissingRows,
-        Policy, PrimaryTerm, Problem, Receiver, ServerDefinition, ServerFacts, ServerName,
-        rewind::WayOut,
+        Applier, Blockage, Blocker, ClusterName, Discard, Hearing, Hold, ManagerId, Micros, Millis,
+        MissingRows, Policy, PrimaryTerm, Problem, Receiver, ServerDefinition, ServerFacts,
+        ServerName, rewind::WayOut,
     },
     state::{ClusterState, Standing},
 };
@@ -59,7 +59,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
         }
         Some(primary_term) => {
             out.extend(rival);
-            let verdict = of_ballots(cluster, seen, &primary_term.primary);
+            let verdict = of_ballots(case, &primary_term.primary);
             let holder = rescue::sole_holder(cluster)
                 .filter(|_| matches!(verdict, Some(Problem::PrimaryDown { .. })));
             let is_down = matches!(verdict, Some(Problem::PrimaryDown { .. }));
@@ -77,7 +77,14 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
                 );
             }
             out.extend(of_attempt(case));
-            out.extend(of_role(case, &primary_term.primary));
+            // Hanging commits keep their connections.
+            let do_commits_hang = out
+                .iter()
+                .any(|it| matches!(it, Problem::LastAckerLost { .. } | Problem::AcksLost { .. }));
+            out.extend(of_role(case, &primary_term.primary).into_iter().filter(|it| {
+                !(do_commits_hang
+                    && matches!(it, Problem::CannotCommit { blockage: Blockage::Connections, .. }))
+            }));
             out.extend(of_delays(case));
         }
     }
@@ -136,7 +143,8 @@ fn of_delays(case: Case<'_>) -> Option<Problem> {
     Some(Problem::SlowFailover { server: worst.server, seconds, is_applier: worst.is_applier })
 }
 
-fn of_ballots(cluster: &ClusterState, seen: &ClusterView, primary: &ServerName) -> Option<Problem> {
+fn of_ballots(case: Case<'_>, primary: &ServerName) -> Option<Problem> {
+    let Case { cluster, seen, .. } = case;
     // A new epoch or an operator's request discards the votes. The votes that started the failover stand in for them.
     let opening = cluster.attempt.as_ref().map(|attempt| &attempt.opening.tally);
     let own =
@@ -151,6 +159,9 @@ fn of_ballots(cluster: &ClusterState, seen: &ClusterView, primary: &ServerName) 
     let primary = primary.clone();
     match verdict.outcome {
         Outcome::Down | Outcome::Unconfirmed => Some(Problem::PrimaryDown { primary }),
+        Outcome::Unreachable if reach::refuses_managers(case, &primary) => {
+            Some(Problem::PrimaryRefuses { primary, by: verdict.heard_by })
+        }
         Outcome::Unreachable => Some(Problem::PrimaryUnreachable { primary, by: verdict.heard_by }),
         Outcome::NotDown if verdict.down > 0 => {
             Some(Problem::PrimaryDoubtful { primary, down: verdict.down, voters: verdict.voters })
@@ -163,12 +174,15 @@ fn of_primary(case: Case<'_>, primary_term: &PrimaryTerm) -> Vec<Problem> {
     let Case { cluster, .. } = case;
     let mut out = Vec::new();
     let primary = primary_term.primary.clone();
+    let hang = |waiting| {
+        let cut_off = ackers::cut_off(case, Micros(0));
+        Problem::LastAckerLost { primary: primary.clone(), waiting, cut_off }
+    };
     let Some(facts) = case.facts(&primary) else {
         // Sessions that wait for an acknowledgement can take every connection.
-        let do_commits_hang = cluster.attempt.is_none() && ackers::are_seen_missing(case);
-        return Vec::from_iter(
-            do_commits_hang.then_some(Problem::LastAckerLost { primary, waiting: 0 }),
-        );
+        let do_commits_hang = cluster.attempt.is_none()
+            && (ackers::are_seen_missing(case) || gate::is_deserted(case, SILENT));
+        return Vec::from_iter(do_commits_hang.then(|| hang(0)));
     };
     let is_closed = !facts.is_writable() && cluster.attempt.is_none();
     if let Some(problem) = is_closed.then(|| successor::unreached_source(case, &primary)).flatten()
@@ -192,7 +206,7 @@ fn of_primary(case: Case<'_>, primary_term: &PrimaryTerm) -> Vec<Problem> {
     let waits = facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && !it.has_fallen_back);
     let are_silent = ackers::are_silent(case);
     if are_silent || ackers::are_too_few(case) && (waits || !facts.is_writable()) {
-        out.push(Problem::LastAckerLost { primary: primary.clone(), waiting });
+        out.push(hang(waiting));
     }
     if ackers::has_lost_acks(case) && !are_silent {
         out.push(Problem::AcksLost { primary: primary.clone(), waiting });
@@ -319,7 +333,9 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     let is_primary = cluster.primary() == Some(name);
     let mut out = Vec::new();
     let next = tasks::of_server(case, name);
-    out.extend(unhealed(case, name, &next));
+    let failed = start::failure(case, name);
+    let failed = failed.map(|why| Problem::StartFailed { server: name.clone(), why: why.into() });
+    out.extend(failed.or_else(|| unhealed(case, name, &next)));
     let change = cluster.members.get(name).and_then(|it| it.set_aside_for());
     out.extend(change.map(|seen| Problem::SetAside { server: name.clone(), seen }));
     match cluster.members.get(name).map(|member| &member.standing) {
@@ -333,6 +349,12 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
                 && crate::decide::rules::repair::rewind::applies(case, name).is_some() =>
         {
             out.push(Problem::Rewindable { server: name.clone() })
+        }
+        Some(Standing::Former { .. }) if next == Next::NeedsOperator(Cause::Held) => {
+            let why = hold::of(cluster, seen, name).map(Hold::sentence).unwrap_or_default();
+            let why = format!("{why}, so it cannot follow the new primary");
+            out.push(Problem::ReplicaBroken { server: name.clone(), why });
+            out.push(Problem::Former { server: name.clone() })
         }
         Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
         Some(Standing::Quarantined { errant, findings: Some(found), saved: Some(_) })
@@ -447,7 +469,8 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         }
         out.extend(of_replica(case, primary, server, facts).into_iter().filter(|_| !is_drained));
         let is_copied = is_repeated && !rejoin::awaits_consent(case, name);
-        out.extend(cannot_follow(case, name, facts).filter(|_| !is_drained && !is_copied));
+        let is_in_use = is_drained || hold::of(cluster, seen, name).is_some();
+        out.extend(cannot_follow(case, name, facts).filter(|_| !is_in_use && !is_copied));
         let theirs = case.facts(primary).filter(|_| has_rejoined(cluster, name));
         let theirs = theirs.filter(|theirs| theirs.has_no_gtids() == facts.has_no_gtids());
         let theirs = theirs.filter(|_| has_place);
@@ -473,7 +496,10 @@ fn unhealed(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Problem>
         Next::Retry(_) if hosts::is_silent(case, server) => None,
         Next::Retry(_) if member.rejoin.is_some() && !rejoin::awaits_consent(case, server) => {
             let mut runs = cluster.repairs.get(server)?.runs.iter().rev();
-            problem(runs.find_map(|run| run.outcome.as_ref()?.why())?.into(), WayOut::Cause)
+            // A host's script ends its output with the place of its failure, which the log has.
+            let lines = runs.find_map(|run| run.outcome.as_ref()?.why())?.lines();
+            let lines = lines.filter(|it| !it.starts_with("failed at "));
+            problem(Vec::from_iter(lines).join("; "), WayOut::Cause)
         }
         Next::NeedsOperator(Cause::CopyRefused) => match refusal(Discard::All) {
             Some(why) => problem(why, WayOut::Cause),
@@ -586,8 +612,11 @@ fn of_replica(
         }
         (Receiver::Off, _) => faults.push(format!("its receiver is stopped{error}")),
     }
+    let hold = hold::of(cluster, seen, name);
+    faults.extend(hold.map(Hold::sentence));
     match &replica.applier {
         Applier::On => {}
+        Applier::Off if hold.is_some() => {}
         Applier::Off => faults.push("its applier is stopped".into()),
         Applier::Broken { code, text } => {
             faults.push(format!("{} {code}: {text}", Applier::STOPPED))

@@ -35,6 +35,7 @@ use crate::{
             repair::heal,
             server::{
                 ackers, aside, crash, doubt, harden, hold, identity, lease, next::Next, owner,
+                start,
             },
         },
         view::Move,
@@ -48,6 +49,9 @@ const RETRY: Micros = Micros(3_000_000);
 
 /// The same for a task that waiting commits depend on.
 const URGENT_RETRY: Micros = Micros(200_000);
+
+/// The same for a start that mysqld has given up. The pause grows to 12 s, and an operator waits for the next try.
+const START_RETRY: Micros = Micros(750_000);
 
 /// The same for a task on a witness, which changes no server.
 const WITNESS_RETRY: Micros = Micros(500_000);
@@ -174,12 +178,12 @@ fn repair(case: Case<'_>, server: &ServerName, term: Term) -> Option<Move> {
             // The unit of a crashed primary waits for only 30 s.
             let is_awaited = matches!(goal, StepKind::Rewind { .. } | StepKind::Unfence)
                 && case.facts(server).is_none();
-            let again = order::due(
-                case,
-                step,
-                term,
-                if frees_commits || is_awaited { URGENT_RETRY } else { RETRY },
-            );
+            let pause = match step.runs.last().and_then(start::error_of) {
+                Some(_) => START_RETRY,
+                None if frees_commits || is_awaited => URGENT_RETRY,
+                None => RETRY,
+            };
+            let again = order::due(case, step, term, pause);
             let is_overtaken = again.is_some() && is_overtaken(case, step);
             if is_overtaken { Some(plan(cluster, server, goal)) } else { again }
         }

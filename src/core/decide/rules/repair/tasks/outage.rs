@@ -9,6 +9,7 @@ use crate::{
             server::{
                 crash,
                 next::{Awaited, Cause, Next},
+                reach,
             },
         },
     },
@@ -47,11 +48,16 @@ pub(crate) fn of_primary(case: Case<'_>) -> Next {
             _ => own,
         };
     }
-    if seen.hearing.values().any(|it| matches!(it, Hearing::Hears { .. })) {
+    let refusals = request::refusals(view, &cluster.definition.name, None);
+    let is_heard = seen.hearing.values().any(|it| matches!(it, Hearing::Hears { .. }));
+    let lacks_votes = refusals.iter().any(|it| matches!(it, Refusal::NotDown { .. }));
+    if reach::refuses_managers(case, primary) && (is_heard || lacks_votes) {
+        return Next::Wait(Awaited::Verdict, Goal::Check);
+    }
+    if is_heard {
         return Next::NeedsOperator(Cause::Unheard);
     }
-    let refusals = request::refusals(view, &cluster.definition.name, None);
-    if refusals.iter().any(|it| matches!(it, Refusal::NotDown { .. })) {
+    if lacks_votes {
         return Next::Wait(Awaited::Votes, Goal::Check);
     }
     if refusals.iter().any(is_lasting) { own } else { failover(Awaited::Probe) }

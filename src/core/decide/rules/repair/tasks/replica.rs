@@ -11,7 +11,7 @@ use crate::{
             server::{
                 ackers, chain, errant,
                 fitness::{self, Purpose, Unfit},
-                harden, member,
+                harden, hold, member,
                 next::{Awaited, Cause, Next},
                 no_log_updates, readiness,
             },
@@ -60,10 +60,13 @@ pub(super) fn repair(
             {
                 return Next::NeedsOperator(thread_error(case, primary, facts, replica));
             }
-            let is_stopped = replica.receiver == Receiver::Off || replica.applier != Applier::On;
+            let is_held = hold::of(cluster, seen, server).is_some();
+            let is_off = replica.receiver == Receiver::Off;
+            let is_stopped = is_off || replica.applier != Applier::On && !is_held;
             // More failed logins could lock the account.
-            let has_given_up =
-                replica.has_given_up() && !replica.is_refused_with(ReplicaFacts::ACCESS_DENIED);
+            let has_given_up = (replica.has_given_up()
+                || is_held && is_off && replica.receiver_error.is_some())
+                && !replica.is_refused_with(ReplicaFacts::ACCESS_DENIED);
             let is_denied = readiness::has_stale_password(case, server);
             if is_stopped
                 && !is_denied

@@ -10,6 +10,7 @@ use crate::{
                 copy, crash, fitness, identity, member,
                 next::{Awaited, Cause, Next},
                 saving::{self, Saving},
+                start,
             },
         },
     },
@@ -89,7 +90,10 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
             && !is_host_silent
             && defined.ssh.is_some() =>
         {
-            return Next::Wait(Awaited::Start, Goal::Rejoin);
+            return match start::is_to_be_repeated(case, server) {
+                true => Next::Run(StepKind::StartServer),
+                false => Next::Wait(Awaited::Start, Goal::Rejoin),
+            };
         }
         _ => return Next::NeedsOperator(Cause::Down),
     }

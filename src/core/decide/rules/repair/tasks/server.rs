@@ -22,14 +22,14 @@ use crate::{
             repair::{heal, rewind},
             routing::{vip, vip_placement},
             server::{
-                ackers, aside, crash, durability, errant, history, identity, mariadb, member,
+                ackers, aside, crash, durability, errant, history, hold, identity, mariadb, member,
                 next::{Awaited, Cause, Next},
                 owner,
             },
         },
         view::ClusterView,
     },
-    model::{HostFault, ServerFacts, ServerName, StepKind, StepRecord, advice::Goal},
+    model::{Discard, HostFault, ServerFacts, ServerName, StepKind, StepRecord, advice::Goal},
     state::{ClusterState, Member, Standing},
 };
 
@@ -67,12 +67,41 @@ fn decide(case: Case<'_>, server: &ServerName, is_fresh: bool) -> Next {
         Next::Wait(Awaited::Probe | Awaited::Step, _) => repair,
         _ => heal::copy(case, (server, member)).unwrap_or(repair),
     };
-    match (next, cluster.repairs.get(server)) {
+    match (within_hold(case, server, next), cluster.repairs.get(server)) {
         (Next::Run(goal), Some(task)) if task.goal == goal && is_failing(case, task) => {
             Next::Retry(goal)
         }
         (next, _) => next,
     }
+}
+
+/// On a held replica the managers look after the receiver alone. No copy replaces its rows, and status advises none.
+fn within_hold(case: Case<'_>, server: &ServerName, next: Next) -> Next {
+    let Case { cluster, seen, .. } = case;
+    let held = hold::of(cluster, seen, server).and(case.facts(server));
+    let Some(facts) = held else { return next };
+    let can_follow = |source: &ServerName| {
+        let link = facts.replica.as_ref().zip(cluster.definition.server(source));
+        link.is_some_and(|(link, it)| link.follows(it) && link.auto_position)
+            || cluster.is_primary(source)
+                && case.facts(source).is_some_and(|it| hold::can_move(facts, it))
+            || link.is_some_and(|(link, it)| link.follows(it)) && facts.goes_by_place()
+    };
+    let is_barred = match &next {
+        Next::Run(StepKind::Follow { source, .. }) => !can_follow(source),
+        Next::Ask(request) => request.discard != Discard::Nothing,
+        Next::InService
+        | Next::Run(StepKind::Rebuild { .. })
+        | Next::NeedsOperator(
+            Cause::ThreadsStopped
+            | Cause::ApplierError
+            | Cause::RelayLog
+            | Cause::NoRequest
+            | Cause::CopyRefused,
+        ) => true,
+        _ => false,
+    };
+    if is_barred { Next::NeedsOperator(Cause::Held) } else { next }
 }
 
 /// Whether a repair task has failed repeatedly. A copy that runs has passed the checks that refused it before.

@@ -17,7 +17,7 @@ pub(super) fn rank(problem: &Problem) -> Option<u8> {
     Some(match problem {
         Problem::WrongIdentity { .. } | Problem::SameServer { .. } => 0,
         Problem::SetAside { .. } => 1,
-        Problem::Unhealed { .. } => 2,
+        Problem::StartFailed { .. } | Problem::Unhealed { .. } => 2,
         Problem::UnloggedImport { .. } => 3,
         Problem::CannotFollow { .. } => 4,
         Problem::Errant { .. } | Problem::Unreplicated { .. } => 5,
@@ -47,6 +47,11 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
         return true;
     }
     if case.cluster.is_primary(server) {
+        if let Problem::ServerUnreachable { .. } = problem {
+            return has(|it| {
+                matches!(it, Problem::LastAckerLost { .. } | Problem::PrimaryRefuses { .. })
+            });
+        }
         // A restart also switches semi-sync off.
         return matches!(problem, Problem::Requirement { .. })
             && has(|it| matches!(it, Problem::PrimaryRestarted { .. }));

@@ -4,7 +4,7 @@ use super::{Assessment, Headline, Situation, advised, commanded};
 use crate::{
     decide::{
         case::Case,
-        rules::{repair::tasks, status::remedy},
+        rules::{repair::tasks, server::start, status::remedy},
     },
     model::{
         Refusal, ServerName,
@@ -39,6 +39,11 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
     let is_host_up =
         seen.logins.get(primary) == Some(&Ok(())) && !seen.silent_hosts.contains_key(primary);
     let start = match is_host_up {
+        true if start::failure(case, primary).is_some() => now(
+            Action::StartMysqld,
+            "Remove the cause of its failed start, and start mysqld on SERVER.",
+        )
+        .on(primary),
         true => now(Action::StartMysqld, "Start mysqld on SERVER.").on(primary),
         false => Advice::default(),
     };
@@ -62,6 +67,11 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
             cause,
             start.and(Action::Undrain, words).on(server),
         ));
+    }
+    if let Some(way_out) = remedy::end_of_hold(case, first) {
+        let back = || now(Action::BringHostBack, "Bring back the host of SERVER.").on(primary);
+        let first = if is_host_up { start } else { back() };
+        return Some(advised(Situation::Outage, cause, first.then(way_out)));
     }
     let entry = remedy::server_to_start(case).and_then(|server| {
         let of_server = found.problems.iter().filter(|it| it.server() == Some(server));

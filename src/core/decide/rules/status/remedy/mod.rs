@@ -10,6 +10,6 @@ pub use self::{
     refusal::of_refusal,
 };
 pub(crate) use self::{
-    refusal::{failover, helpful_undrain, server_to_start},
+    refusal::{end_of_hold, failover, helpful_undrain, server_to_start},
     server::of_next,
 };

@@ -5,16 +5,18 @@ use crate::{
     decide::{
         case::Case,
         rules::{
+            failover::gate,
             repair::tasks::{self, aftercare},
             server::{
                 ackers, hosts,
                 next::{Awaited, Cause, Next},
+                reach, start,
             },
         },
         view::View,
     },
     model::{
-        ClusterName, Mode, Note, Problem, ServerName,
+        ClusterName, Micros, Mode, Note, Observation, Problem, ServerName,
         advice::{Action, Advice, Goal, chosen, now},
     },
 };
@@ -48,6 +50,19 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
     let of = |next: &Next| of_next(case, server, next);
     let if_it_is = |goal| of(&next).filter(|_| next.goal() == Some(goal));
     match problem {
+        ServerUnreachable { .. } if is_primary && gate::is_deserted(case, Micros(0)) => {
+            of_last_acker(case)
+        }
+        PrimaryDoubtful { .. } if reach::refuses_managers(case, server) => {
+            of(&Next::Wait(Awaited::Verdict, Goal::Check))
+        }
+        ManagerCutOff { why, .. } if why.contains(Observation::REFUSED) => Some(Advice::from(
+            "The host of SERVER refuses that manager's connections. Check bind_address, and the firewall rules for that manager's host.",
+        )),
+        StartFailed { .. } if start::is_by_managers(case, server) => Some(
+            "Remove the cause of that error. The managers then start mysqld on SERVER again."
+                .into(),
+        ),
         PrimaryDown { .. } | ServerUnreachable { .. } | PrimaryRestarted { .. } if is_primary => {
             match tasks::of_primary(case) {
                 Next::Run(_) | Next::Retry(_) if ackers::are_too_few(case) => of_last_acker(case),

@@ -10,15 +10,16 @@ use crate::{
             repair::tasks,
             server::{
                 fault::Fault,
-                hosts,
+                hold, hosts,
                 next::{Awaited, Cause, Next},
+                reach,
             },
         },
         view::{OperatorRequest, View},
     },
     model::{
-        Actor, ClusterName, Refusal, ServerName,
-        advice::{Action, Advice, Failover},
+        Actor, Blocker, ClusterName, Refusal, ServerName,
+        advice::{Action, Advice, Failover, Goal, chosen},
     },
 };
 
@@ -32,6 +33,15 @@ pub fn of_refusal(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice 
 fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     if let Some(server) = helpful_undrain(case, refusal) {
         return of_next(case, server, &Next::NeedsOperator(Cause::Drained)).map(|it| it.on(server));
+    }
+    if let Some(advice) = end_of_hold(case, refusal) {
+        return Some(advice);
+    }
+    if let (Refusal::StillHeard { .. }, Some(primary)) = (refusal, case.cluster.primary())
+        && reach::refuses_managers(case, primary)
+    {
+        return of_next(case, primary, &Next::Wait(Awaited::Verdict, Goal::Check))
+            .map(|it| it.on(primary));
     }
     let is_of_interval = matches!(refusal, Refusal::LastFailoverInterval { .. });
     if !is_primary_down(case) {
@@ -139,4 +149,25 @@ pub(crate) fn helpful_undrain<'a>(case: Case<'a>, refusal: &Refusal) -> Option<&
     };
     let alone = drained.iter().find(|it| helps(&[it]));
     alone.or_else(|| drained.first().filter(|_| helps(&drained))).copied()
+}
+
+/// The way out of a refusal that would not apply without a person's hold.
+pub(crate) fn end_of_hold(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
+    let is_cause = |server: &&ServerName| match refusal {
+        Refusal::NotReady { blocker: Blocker::DonorHeld { donor }, .. } => donor == *server,
+        Refusal::TooFewAckers { .. } | Refusal::NoCandidate { .. } => {
+            let (mut cluster, mut seen) = (case.cluster.clone(), case.seen.clone());
+            cluster.members.entry((*server).clone()).and_modify(|it| it.hold = None);
+            seen.holds.remove(*server);
+            let free = Case { cluster: &cluster, seen: &seen, ..case };
+            gate::feasible(free, Fault::Present, None).iter().all(|it| it.code() != refusal.code())
+        }
+        _ => false,
+    };
+    let all = case.cluster.members.keys();
+    let server =
+        all.filter(|it| hold::binds_attempts(case.cluster, case.seen, it)).find(is_cause)?;
+    let words = "A failover needs the applier of SERVER, which a person holds. Save the rows that it keeps, and then start it \
+        without UNTIL.";
+    Some(chosen(Action::Repair, words).on(server))
 }

@@ -4,10 +4,12 @@ use crate::{
     decide::{
         case::Case,
         rules::{
+            failover::gate,
             repair::{rejoin, tasks},
             server::{
-                ackers, hosts, member,
+                ackers, hold, hosts, member,
                 next::{Awaited, Cause, Next},
+                reach,
             },
         },
     },
@@ -31,6 +33,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
     };
     Some(match next {
         Next::Wait(Awaited::Attempt, _) => once("the new primary is in place"),
+        Next::Wait(Awaited::Verdict, _) => Problem::PrimaryRefuses { primary: server.clone(), by: Vec::new() }.remedy(),
         Next::Wait(Awaited::Votes, _) => now(Action::Wait(goal), "The managers fail over if a majority confirms that SERVER is down.")
             .or(Action::Repair, "If it runs, check the network, max_connections, and the managers' MySQL account and password."),
         _ if goal == Goal::Failover => wait(goal),
@@ -68,6 +71,13 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
             Action::BringHostBack,
             "The host of SERVER does not answer either. Bring that host back.",
         ),
+        Cause::Down if reach::refuses_managers(case, server) => {
+            now(Action::StartMysqld, "Start mysqld on SERVER.")
+        }
+        Cause::Down if reach::answers_with_error(case, server) => {
+            "mysqld runs on SERVER, and answers the managers with an error. Remove its cause."
+                .into()
+        }
         Cause::Down => now(Action::StartMysqld, "Start mysqld on SERVER.").or(
             Action::Repair,
             "If it runs, check the network and the managers' MySQL account and password.",
@@ -76,6 +86,10 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
             "A replica receives from SERVER, so its mysqld runs. Check the network, max_connections, and the managers' MySQL \
              account and password.",
         ),
+        Cause::CutOff if case.facts(server).is_some_and(reach::is_receiver_refused) => {
+            REFUSED.into()
+        }
+        Cause::Held => of_hold(case, server),
         Cause::CutOff => {
             now(Action::RepairNetwork, "Repair the network between SERVER and its source.")
         }
@@ -114,6 +128,37 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
             now(Action::EndInterval, "If you know why the last primary failed, run {}.")
         }
     })
+}
+
+const REFUSED: &str = "The source refuses the connections of SERVER. Check that its mysqld runs and listens at that address, and \
+    that no firewall rule rejects them.";
+
+/// The person knows when the hold has served its purpose, so no statement for the applier is printed.
+fn of_hold(case: Case<'_>, server: &ServerName) -> Advice {
+    let facts = case.facts(server);
+    let is_awaited = ackers::are_too_few(case)
+        && member::is_member(case.cluster, server)
+        && facts.is_some_and(|it| it.replica.is_some() && it.is_receiver_off());
+    if is_awaited {
+        let receiver = Action::Sql("START REPLICA IO_THREAD".into());
+        return now(
+            receiver,
+            "Run {} on SERVER. It then acknowledges commits, and its applier stays stopped.",
+        );
+    }
+    let advice = Advice::from(match hold::binds_attempts(case.cluster, case.seen, server) {
+        true => "The managers do not start this applier, and do not promote SERVER.",
+        false => {
+            "Only a failover or a switchover starts this applier, because the policy has start_appliers = true."
+        }
+    });
+    let advice = match facts.is_some_and(|it| it.has_persist() && !it.skips_replica_start) {
+        true => {
+            advice.say("A restart of mysqld would start it, because skip_replica_start is off.")
+        }
+        false => advice,
+    };
+    advice.say("When you no longer need the present rows of SERVER, start the applier without UNTIL. That ends the hold.")
 }
 
 fn refusal(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<String> {
@@ -157,11 +202,31 @@ pub(super) fn of_request(
 
 /// Commits wait, so the advice is that for the acker which can return soonest. Giving up semi-sync is offered only without one.
 pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
+    let primary = case.cluster.primary()?;
+    if reach::refuses_managers(case, primary) {
+        return of_next(case, primary, &Next::Wait(Awaited::Verdict, Goal::Check));
+    }
     if ackers::are_cut_off(case, Micros(0)) {
-        let repair =
-            now(Action::RepairNetwork, "Repair the network between SERVER and its replicas.");
-        let failover = Action::Failover(Failover::PLAIN);
-        return Some(repair.or(failover, "If that takes too long, run {}."));
+        let cut_off = ackers::cut_off(case, Micros(0));
+        let refused =
+            cut_off.iter().find(|it| case.facts(it).is_some_and(reach::is_receiver_refused));
+        let repair = match refused {
+            Some(server) => Advice::from(REFUSED).on(server),
+            None => {
+                now(Action::RepairNetwork, "Repair the network between SERVER and its replicas.")
+            }
+        };
+        // The gate takes a few seconds to accept this reason for a failover.
+        let failover = match gate::is_deserted(case, gate::DESERTED) {
+            true => super::refusal::failover(case, None).filter(|it| !it.accepts_loss),
+            false => Some(Failover::PLAIN),
+        };
+        return Some(match failover {
+            Some(it) => {
+                repair.or(Action::Failover(it), "To restore the writes without that, run {}.")
+            }
+            None => repair,
+        });
     }
     let of_acker = |server: &ServerName| {
         let next = tasks::of_server(case, server);
@@ -177,7 +242,7 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
         };
         Some((rank, advice.on(server)))
     };
-    let ackers = case.cluster.definition.ackers_of(case.cluster.primary()?);
+    let ackers = case.cluster.definition.ackers_of(primary);
     let missing = ackers.iter().filter(|it| !ackers::acknowledges(case, it));
     missing.filter_map(of_acker).min_by_key(|it| it.0).map(|it| it.1)
 }
