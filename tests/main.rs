@@ -18,6 +18,7 @@ mod cases {
     mod chain;
     mod checks;
     mod clusters;
+    mod compose;
     mod crowd;
     mod data;
     mod detection;

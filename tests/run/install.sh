@@ -48,6 +48,7 @@ install_servers() {
 # It needs the tools of the installer.
 check_scripts() {
     shellcheck tests/run.sh tests/run/*.sh tests/cases/tutorial/{,year/}*.sh tests/lab/drivers/*.sh deploy/*.sh deploy/package/*.sh \
+        deploy/compose/*.sh tests/cases/compose/*.sh \
         deploy/ansible/roles/conclave/files/*.sh src/config/orchestrator/hook.sh
     shellcheck --source-path=SCRIPTDIR src/adapters/ssh/sh/*.sh
     # These scripts expand the variables of a remote command on the local host.

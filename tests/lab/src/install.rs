@@ -135,6 +135,16 @@ impl Install {
         self.prefix().join("bin").join(name)
     }
 
+    /// Docker's own `docker-compose`, which is installed if it is missing.
+    ///
+    /// # Errors
+    /// It cannot be installed, which needs `micromamba`.
+    pub fn docker_compose(&self) -> Result<PathBuf> {
+        let _lock = self.lock()?;
+        crate::release::conda(&self.cache, "docker-compose", &["docker-compose=5".into()])?;
+        Ok(self.cache.join("docker-compose/bin/docker-compose"))
+    }
+
     /// The cache folder itself.
     pub fn cache(&self) -> &Path {
         &self.cache
