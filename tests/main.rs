@@ -32,6 +32,7 @@ mod cases {
     mod field;
     mod guard;
     mod heal;
+    mod hold;
     mod hooks;
     mod http;
     mod init;

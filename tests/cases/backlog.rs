@@ -7,9 +7,12 @@ use serde_json::Value;
 
 use super::stand::{self, SOON};
 
+/// The cases make a backlog by stopping the appliers.
+const STARTS_APPLIERS: &str = "start_appliers = true";
+
 /// A group that prefers db2. Otherwise the replica with the faster applier would be the candidate.
 fn group(lab: &Lab) -> Group<'_> {
-    let group = stand::group(lab, &[]);
+    let group = stand::group(lab, &[STARTS_APPLIERS]);
     let file = group.write_cluster("", &[]).unwrap();
     let name = "name = \"db2\"\n";
     let text = fs::read_to_string(&file).unwrap();

@@ -98,8 +98,7 @@ fn restarted_mariadb_with_an_unfinished_xa_commit_is_promoted_only_once_that_has
 #[ignore = "needs MariaDB: run it by hand"]
 fn mariadb_whose_applier_was_stopped_applies_what_it_received_before_it_is_opened() {
     let lab = lab();
-    // Or it would be started again at once, as servers that are young may have been restarted.
-    let group = stand::group_in(&lab, "fenced", &["rejoin = false"]);
+    let group = stand::group_in(&lab, "fenced", &["rejoin = false", "start_appliers = true"]);
     let replicas = ["db2", "db3"].map(|name| lab.host(name).unwrap());
     replicas.iter().for_each(|it| drop(it.sql("STOP SLAVE SQL_THREAD").unwrap()));
     let history = stand::writer(&lab).stop().unwrap();

@@ -31,7 +31,7 @@ fn failover_is_refused_while_every_copy_may_be_lost_and_no_write_is_lost_when_th
     };
     let disks: Vec<Disk> = ackers.iter().map(mount).collect();
     lab.replicate("db1").unwrap();
-    let group = stand::group(&lab, &["needs_sync_relay_log = false"]);
+    let group = stand::group(&lab, &["needs_sync_relay_log = false", "start_appliers = true"]);
 
     // The acknowledged writes are on the primary, and in the page cache of the ackers.
     for acker in ackers {

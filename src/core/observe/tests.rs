@@ -1,5 +1,6 @@
 mod accounts;
 mod applier;
+mod hold;
 mod interference;
 mod surplus;
 mod vips;

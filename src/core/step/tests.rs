@@ -1316,3 +1316,31 @@ fn harden_persists_a_boot_setting_that_only_the_running_server_has() {
     facts.conditions.is_skip_persisted = true;
     assert_eq!(act(2, goal, &facts), Next::Met);
 }
+
+#[test]
+fn held_replica_is_repointed_and_no_goal_starts_its_applier() {
+    let held = |goal, facts: &ServerFacts| {
+        let order = StepOrder { primary: Some(name(3)), ..order(2, goal) };
+        let seen = BTreeMap::from([(name(3), primary_facts(3, run(1, 12)))]);
+        next(&order, facts, &seen, &Run { is_held: true, ..Run::default() })
+    };
+    let stopped = |link: &mut ReplicaFacts| {
+        (link.receiver, link.applier, link.retrieved) = (Receiver::Off, Applier::Off, run(1, 12));
+    };
+    let repoint =
+        || StepKind::Follow { source: name(3), acker: true, options: LinkOptions::default() };
+    assert!(matches!(
+        held(repoint(), &replica(stopped)),
+        Next::Act(SqlAction::ChangeSource { .. })
+    ));
+    assert_eq!(held(repoint(), &replica_of(3, stopped)), Next::Act(SqlAction::StartReceiver));
+    let limited = replica(|link| link.receiver = Receiver::Off);
+    assert_eq!(held(repoint(), &limited), Next::Act(SqlAction::StopApplier));
+    let refusal = impossible("a person holds its applier");
+    assert_eq!(held(StepKind::Apply { target: run(1, 12) }, &replica(stopped)), refusal);
+    assert_eq!(held(StepKind::Detach, &replica(stopped)), refusal);
+
+    let mut mariadb = replica(|link| link.applier = Applier::Off);
+    mariadb.version = "11.8.9-MariaDB".into();
+    assert_eq!(held(StepKind::StopReceiver, &mariadb), Next::Act(SqlAction::StopReceiver));
+}

@@ -122,3 +122,23 @@ fn unit_that_does_not_control_mysqld_is_named_and_the_printed_one_replaces_it() 
         }
     });
 }
+
+#[test]
+fn failed_start_is_quoted_and_the_server_heals_without_a_copy_once_its_cause_is_gone() {
+    with_cluster(&[], |lab, group, _| {
+        let db1 = lab.host("db1").unwrap();
+        shell(&db1, "printf '[mysqld]\\nno_such_option = 1\\n' >>/srv/my.cnf");
+        with_waiting(lab, &db1, &insert(2), || kill(&db1));
+        replaced(lab, group, "db1");
+        let is_quoted = |it: &serde_json::Value| {
+            let cause = it["headline"]["cause"].as_str().unwrap_or_default();
+            cause.starts_with("mysqld on db1 does not start: [ERROR]")
+                && cause.ends_with("unknown variable 'no_such_option=1'.")
+        };
+        group.wait_cluster("the error of the start", SOON, is_quoted).unwrap();
+        shell(&db1, "sed -i /no_such_option/d /srv/my.cnf");
+        healing::wait_healed(lab, group).unwrap();
+        let clones = "SELECT COUNT(*) FROM performance_schema.clone_status";
+        assert_eq!(db1.sql_value(clones).unwrap(), "0");
+    });
+}

@@ -234,8 +234,8 @@ pub fn replica_whose_applier_was_stopped_is_promoted_and_one_whose_applier_faile
     kind: Kind,
 ) {
     let lab = kind.lab(with(super::TINY_FILES));
-    // Or its applier would be started again at once, as servers that are young may have been restarted.
-    let group = group(&lab, "fenced", &[("policy", "rejoin = false")]);
+    let policy = [("policy", "rejoin = false"), ("policy", "start_appliers = true")];
+    let group = group(&lab, "fenced", &policy);
     let [db1, db2, db3] = hosts(&lab);
     kind.say(&db2, "STOP REPLICA SQL_THREAD");
     kind.write_aside(&db3, "t", 150);

@@ -10,7 +10,7 @@ use crate::{
         },
     },
     fixture::*,
-    model::{Applier, Hearing, Micros, Mono, Problem, Receiver},
+    model::{Answer, Applier, Epoch, Hearing, Micros, Mono, Observation, Problem, Receiver},
 };
 
 /// The headline's remedy, and the code and the remedy of each problem that is no consequence.
@@ -56,7 +56,7 @@ fn replicas_show_that_commits_hang_on_a_primary_that_refuses_the_managers() {
         facts.conditions.were_threads_switched = true;
         seen(&mut view).absent.insert(name(server), Mono(0));
     }
-    seen(&mut view).observations.insert(name(1), no_look(1));
+    fail_probe(&mut view, 1, "error 1040 (Too many connections)");
     let (first, entries) = told(&view);
     assert_eq!((entries[0].0, &*first), ("problem.last_acker_lost", "Run `START REPLICA` on db2."));
 }
@@ -71,4 +71,45 @@ fn headline_names_the_refusal_if_one_requirement_is_unmet() {
     let found = headline::Assessment { problems: &problems, forecasts: &forecasts, refusals: &[] };
     let cause = headline::of(&view, &cluster, found).headline.unwrap().cause;
     assert!(cause.ends_with("an unknown replica acknowledges"), "{cause}");
+}
+
+fn fail_probe(view: &mut View, server: u64, why: &str) {
+    let look = Observation { seen: Err(why.into()), ..no_look(server) };
+    seen(view).observations.insert(name(server), look);
+}
+
+#[test]
+fn refused_connection_is_no_fault_of_the_network() {
+    let (mut view, hears) = (view(&Group::adopted(), healthy()), Hearing::Hears { age: Micros(1) });
+    fail_probe(&mut view, 1, Observation::REFUSED);
+    let mut votes = tally(Epoch(0), [Answer::Down; 3]);
+    votes.ballots.values_mut().for_each(|it| _ = it.ballot.hearing.insert(name(2), hears.clone()));
+    seen(&mut view).tally = Some(votes);
+    seen(&mut view).hearing.insert(name(2), hears);
+    let said = format!("{:?}", told(&view));
+    assert!(said.contains("The managers count db1 as down"), "{said}");
+    assert!(!said.contains("network") && !said.contains("so its mysqld runs"), "{said}");
+}
+
+#[test]
+fn connections_behind_hanging_commits_are_a_symptom_of_silent_ackers() {
+    let (mut view, silent) =
+        (view(&Group::adopted(), healthy()), Hearing::Silent { age: Micros(9_000_000) });
+    fail_probe(&mut view, 1, "error 1040 (Too many connections)");
+    seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Up; 3]));
+    seen(&mut view).hearing = [2, 3].map(|it| (name(it), silent.clone())).into();
+    let first = problem::list(&view, &"app1".into()).remove(0).sentence();
+    assert_eq!(first, "commits on db1 hang: db2 and db3 receive nothing from it");
+    let (remedy, entries) = told(&view);
+    assert!(remedy.ends_with("run `conclave failover app1`."), "{remedy}");
+    assert_eq!(entries.len(), 1, "{entries:?}");
+}
+
+#[test]
+fn server_that_does_not_start_has_one_entry_with_its_error() {
+    let mut view = view(&Group::adopted(), healthy());
+    fail_probe(&mut view, 3, Observation::REFUSED);
+    seen(&mut view).failed_starts.insert(name(3), (NOW, "[ERROR] unknown variable 'a=1'".into()));
+    let remedy = "Remove the cause of that error. Then start mysqld on db3.";
+    assert_eq!(told(&view).1, [("problem.start_failed", remedy.into())]);
 }

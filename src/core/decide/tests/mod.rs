@@ -17,6 +17,7 @@ mod handover;
 mod harden;
 mod heal;
 mod hear;
+mod hold;
 mod hook;
 mod identity;
 mod interval;

@@ -42,9 +42,15 @@ fn replica_keeps_the_relay_log_whose_transactions_the_candidate_has_purged() {
             sql(lab, "db2", "FLUSH LOCAL BINARY LOGS");
             let [newest, _] = stand::log_status(&lab.host("db2").unwrap());
             sql(lab, "db2", &format!("PURGE BINARY LOGS TO '{newest}'"));
-            assert_eq!(fail_over(lab, group), "db2");
-            wait_following(lab, "db3", "db2");
-            assert_eq!(sql(lab, "db3", "SELECT COUNT(*) FROM app.t WHERE id = 1"), "1");
+            lab.host("db1").unwrap().kill_mysqld().unwrap();
+            let names_way_out = |it: &serde_json::Value| {
+                it["headline"]["remedy"].to_string().contains("needs the applier of db3")
+            };
+            group.wait_cluster("the refusal", stand::SOON, names_way_out).unwrap();
+            assert_eq!(sql(lab, "db3", "SELECT COUNT(*) FROM app.t WHERE id = 1"), "0");
+            sql(lab, "db3", "START REPLICA SQL_THREAD");
+            stand::new_primary(group, "db1");
+            stand::wait("the row", || sql(lab, "db3", "SELECT COUNT(*) FROM app.t") == "1");
         },
     );
 }

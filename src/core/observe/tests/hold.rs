@@ -1,0 +1,59 @@
+//! A person's stop of an applier, and the stops that are none.
+
+use super::*;
+use crate::{
+    fixture::link,
+    model::{Applier, Hold},
+};
+
+fn replica(applier: Applier, were_threads_switched: bool) -> ServerFacts {
+    let mut facts = replica_facts(2, 1, run(1, 9));
+    link(&mut facts).applier = applier;
+    facts.conditions.were_threads_switched = were_threads_switched;
+    facts
+}
+
+fn found(manager: &mut Manager, probes: &[ServerFacts]) -> Option<Hold> {
+    for facts in probes {
+        manager.pass(500);
+        manager.probe(2, facts.clone());
+    }
+    manager.observer.seen(&manager.cluster()).unwrap().holds.get(&name(2)).cloned()
+}
+
+#[test]
+fn hold_and_its_condition_outlast_a_restart_and_end_with_a_plain_start() {
+    let mut manager = Manager::new();
+    let mut limited = replica(Applier::On, true);
+    link(&mut limited).until = Some("SQL_BEFORE_GTIDS".into());
+    let hold = found(&mut manager, &[limited, replica(Applier::Off, false)]);
+    assert_eq!(hold.unwrap().until.as_deref(), Some("SQL_BEFORE_GTIDS"));
+    assert_eq!(found(&mut manager, &[replica(Applier::On, true)]), None);
+}
+
+#[test]
+fn only_a_stop_without_an_error_a_restart_or_a_step_is_a_hold() {
+    let (runs, stopped) = (replica(Applier::On, true), replica(Applier::Off, true));
+    let is_held = |probes: &[ServerFacts]| found(&mut Manager::new(), probes).is_some();
+    assert!(is_held(&[runs.clone(), stopped.clone()]));
+    assert!(is_held(std::slice::from_ref(&stopped)), "it was stopped before this manager started");
+    assert!(!is_held(&[runs.clone(), replica(Applier::Off, false)]));
+    let broken = replica(Applier::Broken { code: 1062, text: "Duplicate entry".into() }, true);
+    assert!(!is_held(&[runs.clone(), broken, stopped.clone(), stopped.clone()]));
+
+    let mut manager = Manager::new();
+    manager.group.cluster_mut().members.get_mut(&name(2)).unwrap().is_half_linked = true;
+    assert_eq!(found(&mut manager, std::slice::from_ref(&stopped)), None);
+    assert!(found(&mut manager, &[runs, stopped]).is_some());
+}
+
+#[test]
+fn removal_of_the_channel_ends_only_a_stop_that_has_prepared_it() {
+    let is_held_after = |seconds: u64| {
+        let stopped = replica(Applier::Off, true);
+        let uptime_seconds = stopped.uptime_seconds + seconds;
+        let removed = ServerFacts { replica: None, uptime_seconds, ..stopped.clone() };
+        found(&mut Manager::new(), &[stopped, removed]).is_some()
+    };
+    assert!(!is_held_after(1) && is_held_after(60));
+}
