@@ -90,7 +90,7 @@ policy! {
     /// `false` leaves replicas without GTIDs pointed at the old primary after a failover. Replicas with GTIDs are
     /// always repointed. `false` is not possible in `quorum` mode.
     repoint: bool = true, format 10;
-    /// A failover also starts the appliers and receivers that a person has stopped.
+    /// A failover also starts the appliers and receivers that a person has stopped. It never overrides `UNTIL`.
     start_appliers: bool = false, format 10;
     /// With GTIDs, a failover is undone if binlog servers are defined, and neither they nor the dead primary's disk can
     /// be read.
