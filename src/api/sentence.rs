@@ -338,7 +338,7 @@ pub fn goal(target: &ServerName, goal: &StepKind) -> String {
         }
         StepKind::LockWitness { witness, account } => {
             format!(
-                "lock replication account {account} on all servers, because the removed witness {witness} cannot be sealed"
+                "lock replication account {account} on all servers, so that the former {witness} cannot acknowledge commits"
             )
         }
         StepKind::LetIn { server, account } => {

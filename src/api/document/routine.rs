@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// An operator's request that takes several steps.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RoutineDocument {
-    /// `cluster_harden`, `cluster_restart`, `cluster_purge`, `rotate_passwords`, `server_add`, `server_remove`, `rejoin` or `drill`.
+    /// `cluster_harden`, `cluster_restart`, `cluster_purge`, `rotate_passwords`, `server_add`, `server_remove`, `host_replace`, `rejoin` or `drill`.
     pub kind: String,
     /// The operator.
     pub by: String,

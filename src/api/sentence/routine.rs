@@ -34,6 +34,9 @@ pub(in crate::api) fn item(routine: &Routine, item: &Item) -> Option<String> {
         Item::Verify => "verify the clients' routes and the replicas".into(),
         Item::Replaced(server) => format!("wait until a failover has replaced {server}"),
         Item::AskForCopy(server) => format!("take {server} out of service for a copy"),
+        Item::Rejoin { server, .. } if matches!(routine.kind, Kind::Replace { .. }) => {
+            format!("copy the data into {server}, and start its replication")
+        }
         Item::Rejoin { server, .. } => {
             format!("return {server} to the cluster, by a rebuild if it needs one")
         }
@@ -42,11 +45,22 @@ pub(in crate::api) fn item(routine: &Routine, item: &Item) -> Option<String> {
         ),
         Item::Define { .. } => format!("add {guest} to the configuration"),
         Item::Undefine(server) => format!("remove {server} from the configuration"),
+        Item::Substitute(it) if it.lost == it.server.name => {
+            format!("take the new server on {} as {}", it.server.host, it.lost)
+        }
+        Item::Substitute(it) => format!(
+            "replace {} by {} on {} in the configuration",
+            it.lost, it.server.name, it.server.host
+        ),
+        Item::MoveWitness(it) => format!("take the new witness on {} as {}", it.host, it.name),
+        Item::Acknowledges(witness) => format!("wait until witness {witness} acknowledges commits"),
         Item::Retire => "stop managing the cluster".into(),
         Item::WayBack(_)
         | Item::Wait(_)
         | Item::Settled
         | Item::Ackers
+        | Item::Spare(_)
+        | Item::Answers(_)
         | Item::Reach(_)
         | Item::Harden(_)
         | Item::Arm(_)

@@ -299,6 +299,11 @@ impl ClusterDefinition {
     /// With `acks = 1`, the primary and two replicas allow commits without one replica. A failover needs each further acker too.
     pub const ENOUGH_ACKERS: usize = 3;
 
+    /// Whether so many ackers would only make a failover less likely to succeed.
+    pub fn are_too_many_ackers(&self, count: usize) -> bool {
+        self.mode.counts_acks() && self.acks == 1 && count > Self::ENOUGH_ACKERS
+    }
+
     /// The servers other than `primary` that are to acknowledge its commits.
     pub fn ackers_of(&self, primary: &ServerName) -> BTreeSet<ServerName> {
         let ackers = self.servers.iter().filter(|server| server.acker && server.name != *primary);

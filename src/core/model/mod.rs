@@ -41,6 +41,7 @@ pub mod publisher;
 pub mod reason;
 mod receive_rate;
 pub mod record;
+pub mod replacement;
 pub mod rescue;
 pub mod retry;
 pub mod rewind;

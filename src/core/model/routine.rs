@@ -1,12 +1,13 @@
 //! The record of a routine: an operator's request that takes several steps. A cluster runs one at a time.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
     Actor, Discard, Epoch, GtidSet, Millis, ServerDefinition, ServerName, StepKind, Switchover,
-    Task,
+    Task, WitnessDefinition,
+    replacement::{Replacement, Successor},
 };
 
 /// The operator's request.
@@ -47,6 +48,11 @@ pub enum Kind {
         server: ServerName,
         anyway: bool,
     },
+    /// With `anyway`, the lost host may hold the only copy of acknowledged writes.
+    Replace {
+        request: Box<Replacement>,
+        anyway: bool,
+    },
     Purge,
     Drill {
         crash: bool,
@@ -63,6 +69,7 @@ impl Kind {
             Self::Restart { .. } => "cluster_restart",
             Self::Rebuild { .. } => "rejoin",
             Self::Remove { .. } => "server_remove",
+            Self::Replace { .. } => "host_replace",
             Self::Purge => "cluster_purge",
             Self::Drill { .. } => "drill",
         }
@@ -139,6 +146,16 @@ pub enum Item {
         is_linked: bool,
     },
     Undefine(ServerName),
+    /// The other ackers are enough for a commit without these.
+    Spare(BTreeSet<ServerName>),
+    /// This server has a lost member's place in the configuration. The end of this item makes that change.
+    Substitute(Box<Successor>),
+    /// The witness of this name has this address and this account.
+    MoveWitness(WitnessDefinition),
+    /// The server answers with its recorded identity, and is read-only.
+    Answers(ServerName),
+    /// This witness acknowledges commits.
+    Acknowledges(ServerName),
     /// The group no longer has the cluster.
     Retire,
 }

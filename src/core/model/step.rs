@@ -241,9 +241,9 @@ pub enum StepKind {
         #[serde(flatten)]
         task: WitnessTask,
     },
-    /// The account of a removed witness is locked through the binlog, so no later primary accepts that witness either.
+    /// The account of a removed witness, or of a replaced server, is locked through the binlog. No later primary accepts it either.
     LockWitness {
-        /// The witness.
+        /// The witness or the server.
         witness: ServerName,
         /// Its replication account.
         account: String,

@@ -646,6 +646,7 @@ impl Command {
             Command::Verify { change, .. } if change.names_more_omissions() => {
                 GroupState::OUTLASTS_QUIET
             }
+            Command::Routine { change, .. } if change.replaces_host() => GroupState::OUTLASTS_QUIET,
             Command::DoubtRows { .. } | Command::RecordKey { .. } => GroupState::OUTLASTS_QUIET,
             Command::NoteHold { .. } => GroupState::OUTLASTS_QUIET,
             Command::NoteInterval { .. } | Command::Restore { .. } => GroupState::OUTLASTS_QUIET,

@@ -30,7 +30,13 @@ impl ClusterState {
         // A routine's plan rests on the configuration at its start.
         if !matches!(
             self.running_routine().and_then(Routine::item),
-            Some(Item::Define { .. } | Item::Undefine(_) | Item::Rejoin { .. })
+            Some(
+                Item::Define { .. }
+                    | Item::Undefine(_)
+                    | Item::Rejoin { .. }
+                    | Item::Substitute(_)
+                    | Item::MoveWitness(_)
+            )
         ) {
             self.no_routine()?;
         }

@@ -32,6 +32,7 @@ mod routine;
 mod routine_record;
 mod shared;
 mod step;
+mod successor;
 mod table_results;
 mod tail;
 mod takeover;

@@ -27,6 +27,13 @@ pub enum RoutineChange {
     SetAside(ServerName),
 }
 
+impl RoutineChange {
+    /// Whether the change begins a routine that format 22 lacks.
+    pub(super) fn replaces_host(&self) -> bool {
+        matches!(self, Self::Begin(routine) if matches!(routine.kind, Kind::Replace { .. }))
+    }
+}
+
 fn not_now<T>(why: impl Into<String>) -> Result<T, Rejection> {
     Err(Rejection::NotNow { why: why.into() })
 }
@@ -67,6 +74,12 @@ impl ClusterState {
             (RoutineChange::Advance { id, turn, ending }, Some(it))
                 if (it.0, it.1) == (id, turn) =>
             {
+                let routine = self.running_routine().filter(|_| ending == Ending::Done);
+                if let Some((Item::Substitute(successor), actor)) =
+                    routine.and_then(|it| Some((it.item()?.clone(), it.actor.clone())))
+                {
+                    self.substitute(&successor, actor)?;
+                }
                 self.end_entry(ending, wall_ms)
             }
             (RoutineChange::Cancel { .. }, _) if self.is_leaving() => {
@@ -131,7 +144,8 @@ impl ClusterState {
                 routine.todo =
                     routine.way_back.drain(..).filter(|_| !stays).map(Item::optional).collect();
                 routine.error = Some(why.clone());
-                if let Kind::Rebuild { server, .. } = &routine.kind
+                if let (Kind::Rebuild { server, .. }, _)
+                | (Kind::Replace { .. }, Item::Rejoin { server, .. }) = (&routine.kind, item)
                     && self.members.get_mut(server).and_then(|it| it.rejoin.take()).is_some()
                 {
                     self.repairs.remove(server);

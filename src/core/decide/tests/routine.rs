@@ -98,7 +98,7 @@ fn refusal_to_remove_the_only_replica_names_the_commands_that_replace_it() {
         let text = planned.unwrap_err().join("; ");
         assert!(
             text.contains("`conclave server add`")
-                && text.contains("`conclave rejoin app1 db2 --discard-all`")
+                && text.contains("`conclave host replace 10.0.0.2`")
                 && !text.contains("--anyway"),
             "{text}"
         );

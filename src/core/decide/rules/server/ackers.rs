@@ -13,7 +13,7 @@
 //!   fewer acks          log                   -> set
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     fitness::{self, Purpose},
@@ -145,6 +145,14 @@ pub fn acknowledges(case: Case<'_>, server: &ServerName) -> bool {
 pub fn present(case: Case<'_>) -> usize {
     let ackers = case.cluster.primary_term().map(|primary_term| &primary_term.ackers);
     ackers.into_iter().flatten().filter(|name| acknowledges(case, name)).count()
+}
+
+/// Whether enough other ackers acknowledge for a commit. A paired witness is of no use alone.
+pub(crate) fn are_enough_without(case: Case<'_>, lost: &BTreeSet<ServerName>) -> bool {
+    let Some(primary_term) = case.cluster.primary_term() else { return false };
+    let others = || primary_term.ackers.difference(lost).filter(|it| acknowledges(case, it));
+    let paired = others().filter(|it| witness::is_paired(case.cluster, it)).count();
+    others().count() - usize::from(paired == 1) >= needed(case, primary_term) as usize
 }
 
 /// How many of the present ackers are configured as ackers and not drained.

@@ -117,9 +117,7 @@ pub fn of_definition(definition: &ClusterDefinition) -> Vec<Note> {
         Some(Note::AgentUnproved { vip: vip.address.clone(), agent })
     }));
     let count = definition.servers.iter().filter(|it| it.acker).count();
-    let needs_each = definition.mode.counts_acks() && definition.acks == 1;
-    let is_fragile = needs_each && count > ClusterDefinition::ENOUGH_ACKERS;
-    out.extend(is_fragile.then_some(Note::TooManyAckers { count }));
+    out.extend(definition.are_too_many_ackers(count).then_some(Note::TooManyAckers { count }));
     let skipped = OptionalCheck::NAMED.iter().filter(|(_, it)| policy.skip_checks.contains(it));
     let checks: Vec<String> = skipped.map(|(name, _)| (*name).into()).collect();
     out.extend((!checks.is_empty()).then_some(Note::ChecksSkipped { checks }));

@@ -121,6 +121,26 @@ pub(super) fn verdict(turn: Turn<'_>) -> Verdict<'_> {
         Item::Copy { failures } => joining::copy(turn, *failures),
         Item::Define { is_linked } => joining::define(turn, *is_linked),
         Item::Undefine(server) => joining::undefine(turn, server),
+        Item::Spare(lost) => turn.until(
+            PATIENCE_S,
+            (!ackers::are_enough_without(case, lost))
+                .then(|| "too few other replicas and witnesses acknowledge".into()),
+        ),
+        Item::Substitute(_) => joining::substitute(turn),
+        Item::MoveWitness(witness) => joining::move_witness(turn, witness),
+        Item::Answers(server) => {
+            let facts = case.facts(server).filter(|it| member::is_itself(cluster, server, it));
+            let why = match facts {
+                Some(facts) => (!facts.read_only).then_some("is writable"),
+                None => Some("does not answer"),
+            };
+            turn.until(PATIENCE_S, why.map(|why| format!("{server} {why}")))
+        }
+        Item::Acknowledges(witness) => turn.until(
+            10 * PATIENCE_S,
+            (!ackers::staying_ones(case).any(|it| it == witness))
+                .then(|| format!("witness {witness} does not acknowledge")),
+        ),
         Item::Retire => Verdict::command(Command::RemoveCluster { cluster: turn.name() }),
     }
 }
@@ -136,7 +156,7 @@ fn is_primary_lost(Turn { case, primary, .. }: Turn<'_>) -> bool {
 fn reason_to_give_way(turn: Turn<'_>, item: &Item) -> Option<String> {
     let Turn { case, routine, primary } = turn;
     let goes_on = routine.error.is_some()
-        || matches!(routine.kind, Kind::Add { .. } | Kind::Rebuild { .. })
+        || matches!(routine.kind, Kind::Add { .. } | Kind::Rebuild { .. } | Kind::Replace { .. })
         || matches!(
             item,
             Item::Operator(_)

@@ -12,7 +12,8 @@ use crate::{
     },
     model::{
         Actor, ClusterDefinition, Copier, Discard, GtidSet, Obstacle, Rejoin, ServerName, StepKind,
-        routine::{Item, Kind},
+        WitnessDefinition,
+        routine::{Ending, Item, Kind},
     },
     state::{Amendment, Command, RoutineChange, Standing},
 };
@@ -105,6 +106,21 @@ pub(super) fn undefine<'a>(turn: Turn<'a>, server: &ServerName) -> Verdict<'a> {
     definition
         .server(server)
         .map_or(Verdict::DONE, |_| Verdict::command(apply(turn, definition.without(server))))
+}
+
+/// The state makes the change together with the item's end.
+pub(super) fn substitute(turn: Turn<'_>) -> Verdict<'_> {
+    let (id, done) = (turn.routine.id, turn.routine.done.len());
+    Verdict::command(turn.change(RoutineChange::Advance { id, turn: done, ending: Ending::Done }))
+}
+
+pub(super) fn move_witness<'a>(turn: Turn<'a>, witness: &WitnessDefinition) -> Verdict<'a> {
+    let mut definition = turn.case.cluster.definition.clone();
+    match definition.policy.witnesses.iter_mut().find(|it| it.name == witness.name) {
+        Some(old) if old != witness => old.clone_from(witness),
+        Some(_) | None => return Verdict::DONE,
+    }
+    Verdict::command(apply(turn, definition))
 }
 
 fn request(turn: Turn<'_>, server: &ServerName, rejoin: Rejoin) -> Command {

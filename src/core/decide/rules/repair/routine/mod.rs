@@ -11,6 +11,7 @@ mod joining;
 mod merge;
 mod plan;
 pub mod routes;
+mod subjects;
 mod turn;
 
 use self::turn::{Turn, Verdict};
@@ -18,6 +19,7 @@ pub use self::{
     checks::*,
     merge::{Merged, merge},
     plan::{Findings, Rotated, plan},
+    subjects::{awaits_answer, lost_servers},
 };
 use crate::{
     decide::{

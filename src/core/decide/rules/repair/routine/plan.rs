@@ -1,5 +1,7 @@
 //! Checks a request, and lists its items. A refused request has changed nothing.
 
+mod host;
+mod newcomers;
 mod servers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +30,9 @@ const WATCH: Millis = Millis(10_000);
 /// The switch to GTIDs pauses the failover until every replica has caught up, so it begins only below this lag in seconds.
 const MOST_LAG: u64 = 5;
 
+/// The time that a new or returned replica gets to catch up, in seconds.
+const CATCH_UP_S: u64 = 1800;
+
 /// The answers of the servers that no probe has.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
@@ -40,6 +45,12 @@ pub struct Findings {
     pub schemas: Vec<String>,
     /// The newcomer's data directory, as found on its host.
     pub data_dir: Option<String>,
+    /// The same two for each server of a new host, by the name of the server that it replaces.
+    pub successors: BTreeMap<ServerName, (Newcomer, Option<String>)>,
+    /// The plan is only shown.
+    pub is_preview: bool,
+    /// In a preview: why the managers cannot log in to a new server, on which the command is yet to create their account.
+    pub unseen: Option<String>,
     pub refusals: Vec<String>,
 }
 
@@ -127,6 +138,7 @@ pub fn plan(
             }]);
         }
         Kind::Remove { server, anyway } => planner.remove_server(server, *anyway),
+        Kind::Replace { request, anyway } => planner.replace_host(request, *anyway),
         Kind::Purge => planner.purge(),
         Kind::Drill { crash } => planner.drill(*crash),
     }
@@ -443,7 +455,7 @@ impl<'a> Planner<'a> {
             let failover = vec![Item::Replaced(primary.clone()), Item::EndInterval];
             let healing = vec![
                 Item::Rejoin { server: primary.clone(), discard: Discard::Proved, extra: None },
-                Item::InService { server: primary.clone(), wait_s: servers::CATCH_UP_S },
+                Item::InService { server: primary.clone(), wait_s: CATCH_UP_S },
             ];
             let way_back = [failover.clone(), healing.clone(), vec![to(primary)]].concat();
             self.add([Item::WayBack(way_back), Item::task(primary, Task::Crash)]);

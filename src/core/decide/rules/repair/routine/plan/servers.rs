@@ -1,26 +1,14 @@
 //! The plans that add a server, remove one, or remove Conclave from all.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::{Planner, checks, hardening};
 use crate::{
-    decide::rules::{
-        repair::{
-            newcomer::{self, Newcomer, Refusal},
-            rejoin,
-        },
-        server::{ackers, identity, lease, member, traits},
-    },
+    decide::rules::server::{ackers, lease, member},
     model::{
-        Assumption, Boot, Copier, GtidSet, Millis, ServerDefinition, ServerFacts, ServerName,
-        Setting, StepKind, Syntax, Task, not_cloned,
-        routine::{Ending, Guest, Item, Kind},
+        GtidSet, Millis, ServerDefinition, ServerName, Setting, StepKind, Task,
+        routine::{Guest, Item},
     },
     state::{Command, Reply},
 };
-
-/// The time that a new or returned replica gets to catch up, in seconds.
-pub(super) const CATCH_UP_S: u64 = 1800;
 
 /// Any other name may be an account that people use too.
 const OWN_ACCOUNT: &str = "conclave";
@@ -45,54 +33,27 @@ impl Planner<'_> {
         self.refuse(server.rack.is_empty(), "--rack is empty");
         self.refuse(wanted.mode.counts_acks() && !wanted.sharing_account(name).is_empty(), "quorum mode needs a separate replication account for each server; pass --create-account, or create one on the primary and pass --replication-account");
         self.needs_repairs();
-        let Some((new, primary)) = self.found.newcomer.as_ref().zip(case.facts(self.primary))
-        else {
-            return self.refuse(self.refusals.is_empty(), "the primary does not answer");
+        let Some((new, primary)) = self.newcomer(name, self.found.newcomer.as_ref()) else {
+            return;
         };
-        let members: BTreeMap<ServerName, ServerFacts> = checks::facts(case.view, self.name)
-            .map(|(name, it)| (name.clone(), it.clone()))
-            .collect();
-        let has_data = newcomer::has_the_data(&case.cluster.definition, primary, new);
-        if let Some(why) = identity::against_newcomer(case, (name, &new.facts), primary, has_data) {
-            return self.refuse(true, why);
-        }
-        let twin =
-            member::namesake(case.cluster, name, &new.facts.uuid).cloned().map(Refusal::IsMember);
-        let twin = twin.or_else(|| {
-            members
-                .iter()
-                .find(|(_, it)| it.server_id == new.facts.server_id)
-                .map(|(it, _)| Refusal::SameServerId(it.clone()))
-        });
-        if let Some(twin) = twin {
-            return self.refuse(true, twin.to_string());
-        }
+        let Some(has_data) = self.examine(server, (&new, primary), None) else { return };
         if makes_account {
             self.add(hardening::account(case, self.primary, &server.replication_account));
         }
         let is_linked = has_data && new.facts.replica_is_running();
-        self.refuse(
-            has_data && !is_linked && self.was_half_copied(server),
-            format!("the rebuild hook of the last command has not finished, so {name} may have GTIDs without their rows; empty it, or complete its restore and start its replication"),
-        );
-        // A dump of one schema sets all GTIDs too.
-        let is_whole =
-            has_data && new.facts.replica.as_ref().is_none_or(|it| it.filters.is_empty());
-        let lacks = |it: &&String| {
-            *it != "conclave" && new.schemas.as_ref().is_some_and(|own| !own.contains(it))
-        };
-        if let Some(schema) = self.found.schemas.iter().find(lacks).filter(|_| is_whole) {
-            self.refuse(true, format!("{name} lacks the schema {schema}; restore a whole backup, or let it replicate until it has the schema"));
-        }
         if !has_data {
-            self.refusals
-                .extend(newcomer::refusals(primary, &members, new).iter().map(ToString::to_string));
-            self.copy(server, (new, primary), donor);
+            let Some((preparation, stop)) = self.prepare_copy(server, (&new, primary), donor)
+            else {
+                return;
+            };
+            self.add(preparation);
+            self.add([
+                Item::Step(name.clone(), StepKind::MakeReadOnly),
+                stop,
+                Item::Copy { failures: 0 },
+                Item::WayBack(Vec::new()),
+            ]);
         } else if !is_linked {
-            self.refuse(
-                new.facts.replica.as_ref().is_some_and(|it| it.delay_seconds > 0),
-                format!("{name} would lose its SOURCE_DELAY; start its replication first"),
-            );
             self.add([Item::task(name, Task::Unlink)]);
         }
         let data_dir = self.found.data_dir.clone().unwrap_or_else(|| server.data_dir.clone());
@@ -102,108 +63,11 @@ impl Planner<'_> {
             uuid: new.facts.uuid.clone(),
             own,
         });
-        let hardens = wanted.mode.counts_acks();
-        if hardens && has_data && !Setting::Plugins.is_met(&new.facts) {
+        if wanted.mode.counts_acks() && has_data && !Setting::Plugins.is_met(&new.facts) {
             self.add([self.harden(name, [Setting::Plugins].into())]);
         }
-        self.add([
-            Item::Define { is_linked },
-            Item::InService { server: name.clone(), wait_s: CATCH_UP_S },
-        ]);
-        self.add(hardens.then(|| Item::Harden(Some(name.clone())).optional()));
-        let service = server.service.as_ref().filter(|_| hardens && server.ssh.is_some());
-        self.add(hardening::for_packages(self.case, name, service).map(Item::optional));
-    }
-
-    /// Whether the last routine has run the rebuild hook on this server, without success.
-    fn was_half_copied(&self, server: &ServerDefinition) -> bool {
-        let cluster = self.case.cluster;
-        let last =
-            cluster.routine.as_ref().filter(|_| cluster.definition.policy.rebuild_hook.is_some());
-        last.is_some_and(|last| {
-            let copy = last.done.iter().rfind(|(item, _)| matches!(item, Item::Copy { .. }));
-            matches!(&last.kind, Kind::Add { server: it, .. } if (&it.host, it.port) == (&server.host, server.port))
-                && copy.is_some_and(|(_, ending)| *ending != Ending::Done)
-        })
-    }
-
-    fn harden(&self, server: &ServerName, settings: BTreeSet<Setting>) -> Item {
-        Item::Step(server.clone(), StepKind::Harden { settings, by: self.routine.actor.clone() })
-    }
-
-    /// A copy restarts mysqld with the applications' accounts. A newly installed server would take their writes then.
-    pub(super) fn boot_read_only(
-        &self,
-        server: &ServerName,
-        facts: &ServerFacts,
-        copier: &Copier,
-    ) -> Option<Item> {
-        // The record of an empty server may be that of its former host.
-        let is_new = self.case.facts(self.primary).is_some_and(|it| facts.has_nothing_of(it));
-        let is_known = facts.boot == Boot::ReadOnly
-            || facts.boot == Boot::Unknown
-                && !is_new
-                && traits::of(self.case, server).boot == Boot::ReadOnly;
-        let assignments = Syntax::of(facts).assignments(Setting::BootReadOnly);
-        let item = match copier {
-            _ if is_known || !self.case.cluster.definition.mode.counts_acks() => return None,
-            Copier::Clone => self.harden(server, [Setting::BootReadOnly].into()),
-            Copier::Backup => Item::task(server, Task::Options { assignments, is_of_boot: true }),
-            Copier::Hook(_) => return None,
-        };
-        Some(item)
-    }
-
-    fn copy(
-        &mut self,
-        server: &ServerDefinition,
-        (new, primary): (&Newcomer, &ServerFacts),
-        wanted: Option<&ServerName>,
-    ) {
-        let (case, name, definition) = (self.case, &server.name, &self.case.cluster.definition);
-        let copier = match Copier::of(definition, server, &new.facts) {
-            Ok(copier) => copier,
-            Err(why) => return self.refuse(true, why),
-        };
-        let Some(donor) =
-            rejoin::donor_among(case, name, |it| wanted.is_none_or(|wanted| wanted == it))
-        else {
-            return self.refuse(true, "the donor must be the primary, or a healthy replica without filters, delay or errant transactions");
-        };
-        let unfit = definition
-            .server(&donor)
-            .zip(case.facts(&donor))
-            .and_then(|it| copier.rejects(&new.facts, it));
-        self.refusals.extend(unfit.map(|it| it.to_string()));
-        let tables = traits::of(case, &donor).tables;
-        self.refuse(tables.is_none() && copier == Copier::Clone && !definition.policy.assume.contains(&Assumption::TransactionalTables),
-            "a clone copies the rows of InnoDB tables only, and other tables are not ruled out; see conclave status");
-        let lost = tables.into_iter().flatten().find(|(engine, _)| copier.loses_rows_of(engine));
-        self.refusals
-            .extend(lost.map(|(engine, table)| not_cloned(donor.as_str(), &table, &engine)));
-        let settings = match copier {
-            // A clone brings the donor's channel and scheduled events. Neither may run after the restart.
-            Copier::Clone => vec![Setting::BootReadOnly, Setting::SkipReplicaStart],
-            // A hook that loads a dump does not restart mysqld, so the server would not load the donor's plugins.
-            Copier::Hook(_) | Copier::Backup => {
-                [Setting::Plugins].into_iter().filter(|it| it.is_met(primary)).collect()
-            }
-        };
-        let settings: BTreeSet<Setting> =
-            settings.into_iter().filter(|it| !it.is_met(&new.facts)).collect();
-        self.add((!settings.is_empty()).then(|| self.harden(name, settings)));
-        let of_backup =
-            self.boot_read_only(name, &new.facts, &copier).filter(|_| copier == Copier::Backup);
-        self.add(of_backup.map(Item::optional));
-        // A complete copy is recognised by the primary's transactions.
-        self.add(primary.executed.is_empty().then_some(Item::Mark));
-        let stop = (!matches!(copier, Copier::Hook(_))).then(|| Item::task(name, Task::StopClone));
-        self.add([
-            Item::Step(name.clone(), StepKind::MakeReadOnly),
-            Item::WayBack(stop.into_iter().collect()),
-            Item::Copy { failures: 0 },
-            Item::WayBack(Vec::new()),
-        ]);
+        self.add([Item::Define { is_linked }]);
+        self.add(self.catch_up(server));
     }
 
     /// Refuses a drain that the state would reject. Returns why the cluster would have no failover meanwhile.
@@ -230,10 +94,10 @@ impl Planner<'_> {
             return;
         };
         if cluster.definition.servers.len() == 2 && server != self.primary {
-            let name = self.name;
             self.refusals.push(format!(
-                "{server} is the only replica; add its successor first with `conclave server add`. If {server} gets a new host, \
-                 run `conclave server accept {name} {server}` and `conclave rejoin {name} {server} --discard-all` instead"
+                "{server} is the only replica; add its successor first with `conclave server add`. If its host is lost, \
+                 run `conclave host replace {}` instead",
+                defined.host
             ));
             return;
         }
