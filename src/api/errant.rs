@@ -8,7 +8,7 @@ use conclave_core::{
         view::place,
     },
     model::{GtidSet, ServerFacts},
-    ports::{Mysql, Place},
+    ports::Place,
     state::ClusterState,
 };
 use futures::future::join_all;
@@ -189,8 +189,7 @@ async fn probe(
     cluster: &ClusterState,
     place: &Place,
 ) -> Result<ServerFacts, String> {
-    let mut facts =
-        mysql.look(place, SystemClock.after(PROBE)).await.map_err(|error| error.to_string())?;
+    let mut facts = mysql.look_patiently(place, PROBE).await.map_err(|error| error.to_string())?;
     facts.executed = facts.executed.union(&cluster.accepted);
     let name = &place.server.name;
     match cluster.members.get(name).and_then(|member| member.uuid.as_ref()) {

@@ -561,6 +561,7 @@ fn raft() -> Status {
         quorum_ack: Some(Duration::from_millis(31)),
         refusals: BTreeMap::new(),
         formats: (1..=3).map(|id| (id, GroupState::FORMAT)).collect(),
+        members_since: 0,
         slow_disks: BTreeMap::new(),
         fatal: None,
     }

@@ -66,6 +66,8 @@ pub struct Status {
     pub purged: Option<u64>,
     pub voters: BTreeMap<u64, MemberNode>,
     pub learners: BTreeMap<u64, MemberNode>,
+    /// The entry that has made these the members.
+    pub members_since: u64,
     /// On the leader only; without the leader itself.
     pub followers: BTreeMap<u64, Follower>,
     /// On the leader only: how long ago a majority had answered.
@@ -101,6 +103,7 @@ impl Status {
             purged: index(metrics.purged),
             voters,
             learners,
+            members_since: index(*metrics.membership_config.log_id()).unwrap_or(0),
             followers: followers(metrics, pace),
             quorum_ack: metrics.last_quorum_acked.map(|at| at.elapsed()),
             refusals: BTreeMap::new(),

@@ -1,10 +1,12 @@
 //! Asks a server about its contents and about a clone into it, for `conclave server add`.
 //! **Source:** MySQL manual, "Monitoring Cloning Operations" and "Stopping a Cloning Operation".
 
+use std::time::Duration;
+
 use conclave_core::{
     decide::rules::repair::newcomer::{LastClone, Newcomer},
-    model::Mono,
-    ports::{Mysql, Place, PortError},
+    model::{Mono, ServerFacts},
+    ports::{Mysql, Place, PortError, Trouble},
 };
 use mysql_async::Row;
 
@@ -15,6 +17,7 @@ use super::{
     reply::{Named, Odd},
     wire::Wire,
 };
+use crate::clock::SystemClock;
 
 /// The tables of the clone plugin exist only while it is loaded.
 const NO_SUCH_TABLE: u16 = 1146;
@@ -37,6 +40,23 @@ pub struct CloneProgress {
 }
 
 impl MysqlPort {
+    /// A probe for a command. A busy server gets a second try, with twice the time.
+    ///
+    /// # Errors
+    /// As [`MysqlPort::newcomer`].
+    pub async fn look_patiently(
+        &self,
+        place: &Place,
+        limit: Duration,
+    ) -> Result<ServerFacts, PortError> {
+        match self.look(place, SystemClock.after(limit)).await {
+            Err(error) if error.trouble == Trouble::Silent => {
+                self.look(place, SystemClock.after(limit * 2)).await
+            }
+            answer => answer,
+        }
+    }
+
     /// Everything that decides whether a clone may overwrite the server.
     ///
     /// # Errors

@@ -96,6 +96,24 @@ pub(super) struct Tls {
     authorities: std::sync::Arc<str>,
 }
 
+impl TlsSettings {
+    /// The manager's own file wins over the stored settings.
+    fn own(&self, secrets: &Secrets, cluster: &ClusterName) -> Option<ClusterTls> {
+        self.clusters.get(cluster).cloned().or_else(|| {
+            let stored = secrets.stored();
+            let mode = serde_json::from_str(&stored.value(&Name::SslMode.key(cluster))?).ok()?;
+            let file = |name: Name<'_>| stored.file(&name.key(cluster));
+            let identity = file(Name::SslCert).zip(file(Name::SslKey));
+            Some(ClusterTls { mode, ca: file(Name::SslCa), identity })
+        })
+    }
+
+    /// The settings that a manager uses for this cluster.
+    pub(crate) fn of_cluster(&self, secrets: &Secrets, cluster: &ClusterName) -> ClusterTls {
+        self.own(secrets, cluster).unwrap_or_else(|| (&self.usual).into())
+    }
+}
+
 /// The settings of all clusters.
 pub(super) struct TlsTable {
     usual: Tls,
@@ -104,21 +122,10 @@ pub(super) struct TlsTable {
 
 impl TlsTable {
     pub(super) fn load(settings: &TlsSettings, secrets: &Secrets) -> Result<Self, PortError> {
-        let stored = secrets.stored();
-        let of_stored = |cluster: ClusterName| {
-            let mode = serde_json::from_str(&stored.value(&Name::SslMode.key(&cluster))?).ok()?;
-            let file = |name: Name<'_>| stored.file(&name.key(&cluster));
-            let tls = ClusterTls {
-                mode,
-                ca: file(Name::SslCa),
-                identity: file(Name::SslCert).zip(file(Name::SslKey)),
-            };
-            Some((cluster, tls))
-        };
-        // The manager's own file comes last, so it wins.
-        let clusters =
-            stored.clusters().into_iter().filter_map(of_stored).chain(settings.clusters.clone());
-        let clusters = clusters.map(|(name, tls)| Ok((name, Tls::load(&tls)?)));
+        let names =
+            secrets.stored().clusters().into_iter().chain(settings.clusters.keys().cloned());
+        let clusters = names.filter_map(|name| Some((settings.own(secrets, &name)?, name)));
+        let clusters = clusters.map(|(tls, name)| Ok((name, Tls::load(&tls)?)));
         Ok(Self {
             usual: Tls::load(&(&settings.usual).into())?,
             clusters: clusters.collect::<Result<_, PortError>>()?,

@@ -81,6 +81,6 @@ pub(in crate::api) fn progress(view: &View, name: &ClusterName, routine: &Routin
         is_over: routine.item().is_none(),
         error: routine.error.clone(),
         routine: Some(summary(view, name, routine)),
-        copied: None,
+        ..Default::default()
     }
 }

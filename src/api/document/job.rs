@@ -19,6 +19,12 @@ pub(crate) struct JobDocument {
     pub routine: Option<super::RoutineDocument>,
     /// The bytes that a running clone has copied, and all its bytes.
     pub copied: Option<(u64, u64)>,
+    /// A server has answered late, so the refusal may pass. The caller asks again.
+    #[serde(default)]
+    pub is_passing: bool,
+    /// In a dry run: why the managers cannot log in to the new server yet.
+    #[serde(default)]
+    pub unseen: Option<String>,
 }
 
 /// The answer to a request about stored secrets.

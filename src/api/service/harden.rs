@@ -14,6 +14,7 @@ use super::{
     document,
     error::ApiError,
     route::PeerError,
+    secrets::Whom,
 };
 use crate::adapters::secrets;
 use crate::api::{
@@ -63,14 +64,14 @@ impl<D: ManagerHandle> Service<D> {
         let mut list = harden::list(&self.handle.snapshot_of(name).view, name);
         for each in &mut list {
             if let Some(account) = each.account() {
-                let mut tried = self.try_everywhere(asker, name, account).await;
+                let mut tried = self.try_on(Whom::All, asker, name, account).await;
                 if tried.values().all(|it| *it == Admission::NoPassword) && self.can_store_secrets()
                 {
                     if !applies {
                         continue;
                     }
-                    tried = match self.make_password(asker, name, account).await {
-                        Ok(()) => self.try_everywhere(asker, name, account).await,
+                    tried = match self.make_password(Whom::All, asker, name, account).await {
+                        Ok(()) => self.try_on(Whom::All, asker, name, account).await,
                         Err(why) => [("the leader".to_owned(), Admission::Unknown { why })].into(),
                     };
                 }
@@ -84,24 +85,26 @@ impl<D: ManagerHandle> Service<D> {
 
     pub(crate) async fn make_password(
         &self,
+        whom: Whom,
         asker: &Asker,
         cluster: &ClusterName,
         account: &str,
     ) -> Result<(), String> {
         let entry = self.own_secrets()?.next_password(cluster, account, &secrets::new_password()?);
-        self.spread(asker, [entry].into()).await.map(drop)
+        self.spread(whom, asker, [entry].into()).await.map(drop)
     }
 
-    /// Has every manager log in to the primary with an account, each with its own password.
-    pub(crate) async fn try_everywhere(
+    /// Has these managers log in to the primary with an account, each with its own password.
+    pub(crate) async fn try_on(
         &self,
+        whom: Whom,
         asker: &Asker,
         name: &ClusterName,
         account: &str,
     ) -> BTreeMap<String, Admission> {
         let raft = self.handle.raft();
-        let managers = raft.voters.iter().chain(&raft.learners);
-        let asked = managers.map(|(id, manager)| async move {
+        let managers = Vec::from_iter(whom.among(&raft));
+        let asked = managers.into_iter().map(|(id, manager)| async move {
             let found = match *id == self.handle.me() {
                 true => self.handle.try_account(name, account).await,
                 false => self.try_at(asker, &manager.addr, name, account).await,

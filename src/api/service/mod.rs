@@ -43,7 +43,7 @@ use crate::api::{
     pb::{Document, HelloReply},
 };
 
-pub(crate) use self::{bounds::shortened, call::asker};
+pub(crate) use self::{bounds::shortened, call::asker, secrets::Whom};
 pub use self::{
     call::{Answer, Asker, Call, Updates},
     error::{ApiError, ErrorKind},
@@ -141,10 +141,15 @@ impl<D: ManagerHandle> Service<D> {
     /// The manager's id and version. It is the one call that needs no caller.
     pub fn hello(&self) -> HelloReply {
         let version = env!("CARGO_PKG_VERSION").to_owned();
+        let raft = self.handle.raft();
         HelloReply {
             manager: self.handle.me(),
             version,
-            has_group: self.handle.raft().group.is_some(),
+            has_group: raft.group.is_some(),
+            lacks_leader: raft.leader.is_none(),
+            group: raft.group.map(|it| it.to_string()).unwrap_or_default(),
+            managers: raft.voters.into_values().map(|it| it.addr).collect(),
+            managers_since: raft.members_since,
         }
     }
 

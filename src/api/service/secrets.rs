@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use conclave_raft::{MemberNode, Status};
 use futures::future::join_all;
 use secrecy::ExposeSecret;
 use tokio::time::{sleep, timeout};
@@ -22,6 +23,29 @@ use crate::{
 
 /// The pause between two comparisons with the other managers, and the longest wait for one of them.
 const ROUND: Duration = Duration::from_secs(5);
+
+/// The managers that must have a secret before the work goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Whom {
+    /// For a secret that replaces one in use.
+    All,
+    /// For a new secret. Every later majority has a manager with it, and the others fetch it when they answer again.
+    Majority,
+}
+
+impl Whom {
+    /// The managers to ask. Only the leader knows which ones are down.
+    pub(super) fn among(self, raft: &Status) -> impl Iterator<Item = (&u64, &MemberNode)> {
+        let is_down = move |id: &u64| {
+            raft.followers.get(id).is_some_and(|it| it.last_ack.is_none_or(|age| age > DOWN))
+        };
+        let all = raft.voters.iter().chain(&raft.learners);
+        all.filter(move |(id, _)| self == Self::All || !is_down(id))
+    }
+}
+
+/// A manager that has not answered the leader for so long is not asked for a majority.
+const DOWN: Duration = Duration::from_secs(2);
 
 impl<D: ManagerHandle> Service<D> {
     /// Without TLS any client could read the secrets.
@@ -66,7 +90,8 @@ impl<D: ManagerHandle> Service<D> {
                         None => stored.next(key, entry.value.take(), crate::clock::wall_ms()),
                     };
                 }
-                self.spread(asker, given).await
+                let whom = if ask.to_majority { Whom::Majority } else { Whom::All };
+                self.spread(whom, asker, given).await
             }
             false => self.store(given),
         };
@@ -114,43 +139,60 @@ impl<D: ManagerHandle> Service<D> {
         Ok(secrets)
     }
 
-    /// Stores the entries on every manager. After an error, the managers that lack them get them once they answer.
+    /// Stores the entries on these managers. The managers that lack them get them once they answer, also after an error.
     pub(crate) async fn spread(
         &self,
+        whom: Whom,
         asker: &Asker,
         entries: Entries,
     ) -> Result<SecretsDocument, String> {
         let json = serde_json::to_string(&entries).map_err(|_| "cannot encode the secrets")?;
         let mut all =
             self.store(entries).map_err(|why| format!("manager {}: {why}", self.handle.me()))?;
-        for answer in
-            self.ask_others(asker, SecretsRequest { entries: json, ..Default::default() }).await
-        {
-            all.public_keys.extend(answer?.public_keys);
+        let ask = SecretsRequest { entries: json, ..Default::default() };
+        let voters = self.handle.raft().voters;
+        let mut holders = 1;
+        for (id, answer) in self.ask_others(whom, asker, ask).await {
+            let answer = match answer {
+                None if whom == Whom::Majority => continue,
+                answer => answer.unwrap_or_else(|| Err("it does not answer".into())),
+            };
+            all.public_keys
+                .extend(answer.map_err(|why| format!("manager {id}: {why}"))?.public_keys);
+            holders += usize::from(voters.contains_key(&id));
         }
-        Ok(all)
+        match holders * 2 > voters.len() {
+            true => Ok(all),
+            false => Err(format!("only {holders} of {} managers answer", voters.len())),
+        }
     }
 
+    /// `None`: that manager does not answer.
     async fn ask_others(
         &self,
+        whom: Whom,
         asker: &Asker,
         ask: SecretsRequest,
-    ) -> Vec<Result<SecretsDocument, String>> {
+    ) -> Vec<(u64, Option<Result<SecretsDocument, String>>)> {
         let (raft, ask) =
             (self.handle.raft(), &SecretsRequest { caller: Some(asker.passed_on()), ..ask });
-        let others =
-            raft.voters.iter().chain(&raft.learners).filter(|(id, _)| **id != self.handle.me());
-        let asked = others.map(|(id, manager)| async move {
-            let answer =
-                match timeout(ROUND, self.peers.pass(&manager.addr, Call::Secrets(ask.clone())))
-                    .await
-                {
-                    Ok(Ok(Answer::Document(it))) => serde_json::from_str(&it.json)
+        let me = self.handle.me();
+        let others: Vec<(u64, String)> = whom
+            .among(&raft)
+            .filter(|(id, _)| **id != me)
+            .map(|(id, it)| (*id, it.addr.clone()))
+            .collect();
+        let asked = others.into_iter().map(|(id, address)| async move {
+            let answer = timeout(ROUND, self.peers.pass(&address, Call::Secrets(ask.clone())));
+            let answer = match answer.await {
+                Ok(Ok(Answer::Document(it))) => Some(
+                    serde_json::from_str(&it.json)
                         .map_err(|_| "its answer is malformed".to_owned()),
-                    Ok(Err(PeerError::Answered(error))) => Err(error.message),
-                    Ok(_) | Err(_) => Err("it does not answer".to_owned()),
-                };
-            answer.map_err(|why| format!("manager {id}: {why}"))
+                ),
+                Ok(Err(PeerError::Answered(error))) => Some(Err(error.message)),
+                Ok(_) | Err(_) => None,
+            };
+            (id, answer)
         });
         join_all(asked).await
     }
@@ -160,10 +202,11 @@ impl<D: ManagerHandle> Service<D> {
         let Ok(secrets) = self.own_secrets() else { return };
         loop {
             let ask = SecretsRequest { summary: secrets.stored().summary(), ..Default::default() };
-            let answers = self.ask_others(&asker("manager", false, Rights::Manager), ask).await;
+            let answers =
+                self.ask_others(Whom::All, &asker("manager", false, Rights::Manager), ask).await;
             // A manager that has just joined a group needs the passwords at once.
             let pause = if answers.is_empty() { ROUND / 10 } else { ROUND };
-            for answer in answers.into_iter().flatten() {
+            for answer in answers.into_iter().filter_map(|(_, it)| it?.ok()) {
                 if let Err(error) = self.merge(answer.entries) {
                     tracing::error!(%error, "cannot store the secrets of another manager");
                 }

@@ -18,7 +18,7 @@ use crate::{
     },
     api::{
         handle::ManagerHandle,
-        service::{Asker, asker},
+        service::{Asker, Whom, asker},
     },
     clock::{SystemClock, wall_ms},
     tls::Rights,
@@ -29,23 +29,32 @@ fn manager() -> Asker {
 }
 
 impl Worker<'_> {
-    /// Stores the entries on every manager, and returns the managers' public SSH keys.
-    pub(super) async fn spread(&mut self, entries: Entries) -> Ended<Vec<String>> {
-        Ok(self.service.spread(&manager(), entries).await.map_err(failure)?.public_keys.concat())
+    /// Stores the entries on these managers, and returns their public SSH keys.
+    pub(super) async fn spread(&mut self, whom: Whom, entries: Entries) -> Ended<Vec<String>> {
+        let stored = self.service.spread(whom, &manager(), entries).await;
+        Ok(stored.map_err(failure)?.public_keys.concat())
     }
 
     pub(super) async fn make_account(&mut self, account: &str) -> Ended {
         let (service, name, deadline) = (self.service, &self.place.cluster, self.deadline);
-        let mut tried = service.try_everywhere(&manager(), name, account).await;
-        if tried.values().all(|it| *it == Admission::NoPassword) && service.can_store_secrets() {
-            service.make_password(&manager(), name, account).await.map_err(failure)?;
-            tried = service.try_everywhere(&manager(), name, account).await;
+        let (asker, whom) = (&manager(), Whom::Majority);
+        let mut tried = service.try_on(whom, asker, name, account).await;
+        let key = Name::Password(account).key(name);
+        let stored = self.mysql.secrets().stored().entry(&key).filter(|it| it.value.is_some());
+        let lacking = tried.values().filter(|it| **it == Admission::NoPassword).count();
+        if lacking == tried.len() && service.can_store_secrets() {
+            service.make_password(whom, asker, name, account).await.map_err(failure)?;
+            tried = service.try_on(whom, asker, name, account).await;
+        } else if let Some(entry) = stored.filter(|_| lacking > 0) {
+            // A manager has returned or joined since an earlier run.
+            self.spread(whom, [(key, entry)].into()).await?;
+            tried = service.try_on(whom, asker, name, account).await;
         }
         if tried.values().all(|it| *it == Admission::Refused) && self.facts().await?.is_writable() {
             self.session()?
                 .act(&SqlAction::MakeAccount { account: account.into() }, deadline)
                 .await?;
-            tried = service.try_everywhere(&manager(), name, account).await;
+            tried = service.try_on(whom, asker, name, account).await;
         }
         // The primary refuses every manager for as long as the account is missing, so another fault comes first.
         let faults = tried.iter().filter_map(|(manager, it)| {
@@ -91,12 +100,13 @@ impl Worker<'_> {
         let user = (account, hosts, family);
         match phase {
             Rotation::Keep => {
-                self.spread(as_next(used)).await?;
+                self.spread(Whom::All, as_next(used)).await?;
                 mysql.set_passwords(place, user, Passwords::Keep(used), deadline).await
             }
-            Rotation::Make => {
-                self.spread(as_next(&secrets::new_password().map_err(failure)?)).await.map(drop)
-            }
+            Rotation::Make => self
+                .spread(Whom::All, as_next(&secrets::new_password().map_err(failure)?))
+                .await
+                .map(drop),
             // A second RETAIN would drop the password that is in use.
             Rotation::Add
                 if mysql
@@ -130,7 +140,9 @@ impl Worker<'_> {
                         mysql.try_password(&at, (account, next), deadline).await?;
                     }
                 }
-                self.spread([store.next_password(name, account, next)].into()).await.map(drop)
+                self.spread(Whom::All, [store.next_password(name, account, next)].into())
+                    .await
+                    .map(drop)
             }
             Rotation::Drop => {
                 mysql.set_passwords(place, user, Passwords::Only(used), deadline).await?;

@@ -11,6 +11,7 @@ use crate::{
         secrets::stored::{Entries, Name},
         ssh::{self, OwnOptions},
     },
+    api::service::Whom,
     clock::wall_ms,
 };
 
@@ -101,7 +102,7 @@ impl Worker<'_> {
 
     pub(super) async fn log_out(&mut self, is_last: bool) -> Ended {
         let keys = match self.service.can_store_secrets() {
-            true => self.spread(Entries::new()).await?,
+            true => self.spread(Whom::Majority, Entries::new()).await?,
             false => ssh::public_keys(self.mysql.secrets()),
         };
         if !self.remote.remove_login(self.place, (is_last, &keys), self.deadline).await? && is_last
@@ -119,6 +120,6 @@ impl Worker<'_> {
         let keys = stored.entries().into_keys().filter(|key| key.starts_with(&prefix));
         let deleted: Entries =
             keys.map(|key| (key.clone(), stored.next(&key, None, wall_ms()))).collect();
-        if deleted.is_empty() { Ok(()) } else { self.spread(deleted).await.map(drop) }
+        if deleted.is_empty() { Ok(()) } else { self.spread(Whom::All, deleted).await.map(drop) }
     }
 }

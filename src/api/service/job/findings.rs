@@ -5,12 +5,18 @@ use std::{collections::BTreeSet, time::Duration};
 use conclave_core::{
     decide::{
         rules::{
-            repair::routine::{self, Findings, Rotated},
+            repair::{
+                newcomer::Newcomer,
+                routine::{self, Findings, Rotated},
+            },
             server::harden::Admission,
         },
         view::place,
     },
-    model::{ClusterName, Copier, Family, Mono, Password, ServerDefinition, routine::Kind},
+    model::{
+        ClusterName, Copier, Family, Mono, Password, ServerDefinition, replacement::Replacement,
+        routine::Kind,
+    },
     ports::{Clock, Place, PortError, Trouble},
     state::ClusterState,
 };
@@ -20,13 +26,13 @@ use crate::{
     adapters::mysql::MysqlPort,
     api::{
         handle::ManagerHandle,
-        service::{Asker, Service},
+        service::{Asker, Service, Whom},
     },
     clock::SystemClock,
 };
 
 /// The longest wait for one answer.
-const ANSWER: Duration = Duration::from_secs(5);
+pub(super) const ANSWER: Duration = Duration::from_secs(5);
 
 fn deadline() -> Mono {
     SystemClock.after(ANSWER)
@@ -47,6 +53,7 @@ impl<D: ManagerHandle> Service<D> {
         asker: &Asker,
         name: &ClusterName,
         kind: &Kind,
+        is_preview: bool,
     ) -> Result<Findings, PortError> {
         let group = self.handle.group();
         let known = group
@@ -54,8 +61,8 @@ impl<D: ManagerHandle> Service<D> {
             .filter(|it| it.no_routine().is_ok())
             .and_then(|it| Some((it, place(it, it.primary()?)?, self.handle.mysql()?)));
         let Some((cluster, primary, mysql)) = known else { return Ok(Findings::default()) };
-        let mut inquiry =
-            Inquiry { service: self, asker, mysql, cluster, primary, found: Findings::default() };
+        let found = Findings { is_preview, ..Findings::default() };
+        let mut inquiry = Inquiry { service: self, asker, mysql, cluster, primary, found };
         if matches!(kind, Kind::Harden { .. } | Kind::Prepare | Kind::Add { .. }) {
             self.handle.audit_now(name).await;
         }
@@ -64,8 +71,9 @@ impl<D: ManagerHandle> Service<D> {
             Kind::Prepare | Kind::Gtids => inquiry.settings(false).await,
             Kind::Passwords { accounts } => inquiry.accounts(accounts).await?,
             Kind::Add { server, makes_account, .. } => {
-                inquiry.newcomer(server, *makes_account).await?
+                inquiry.added(server, *makes_account).await?
             }
+            Kind::Replace { request, .. } => inquiry.successors(request).await?,
             Kind::Drill { .. } => self.handle.survey(name).await,
             Kind::Account { .. }
             | Kind::Restart { .. }
@@ -153,7 +161,7 @@ impl<D: ManagerHandle> Inquiry<'_, D> {
             self.refuse(hosts.is_empty(), format!("{account} has another password than the leader, or an unsupported authentication plugin; {others}"));
             // A manager's login would fail for an account that is tied to a replica's host.
             if account == admin || hosts.iter().any(|it| it == "%") {
-                self.try_logins(account).await;
+                self.try_logins(account, Whom::All).await;
             }
             self.found.rotated.push(Rotated {
                 account: account.into(),
@@ -164,67 +172,106 @@ impl<D: ManagerHandle> Inquiry<'_, D> {
         Ok(())
     }
 
-    /// Any manager may have to start a server's replication.
-    async fn try_logins(&mut self, account: &str) {
-        for (manager, found) in
-            self.service.try_everywhere(self.asker, &self.primary.cluster, account).await
-        {
-            let is_needed =
-                self.found.newcomer.is_none() || !matches!(found, Admission::Unknown { .. });
+    /// Any manager may have to start a server's replication. One that is down gets the password of a new server when it returns.
+    async fn try_logins(&mut self, account: &str, whom: Whom) {
+        let cluster = &self.primary.cluster;
+        for (manager, found) in self.service.try_on(whom, self.asker, cluster, account).await {
+            let is_needed = whom == Whom::All || !matches!(found, Admission::Unknown { .. });
             self.found.refusals.extend(found.fault(&manager, account).filter(|_| is_needed));
         }
     }
 
+    /// A new server, and its data directory if the copy needs that. `gets_account`: the command creates the managers' account there.
     async fn newcomer(
         &mut self,
         server: &ServerDefinition,
-        makes_account: bool,
-    ) -> Result<(), PortError> {
+        gets_account: bool,
+    ) -> Result<Option<(Newcomer, Option<String>)>, PortError> {
         let definition = &self.cluster.definition;
         let new = Place {
             server: server.clone(),
             admin_account: definition.admin_account_on(server).clone(),
             cluster: definition.name.clone(),
         };
-        let found = self.mysql.newcomer(&new, deadline()).await.map_err(|error| PortError {
-            why: format!("{error}; start its mysqld, and create the account {} there with the privileges of conclave grants --all", new.admin_account),
-            ..error
-        })?;
-        if let Some((remote, _)) = self
-            .service
-            .handle
-            .hosts()
-            .filter(|_| Copier::of(definition, server, &found.facts) == Ok(Copier::Backup))
-        {
-            let report = remote
-                .check_host(
-                    &new,
-                    &self.mysql.whereabouts(&new, deadline()).await?,
-                    &[],
-                    deadline().since(SystemClock.now()),
-                )
-                .await?;
-            self.found.data_dir = report.files.map(|it| it.data_dir);
-            self.refuse(
-                self.found.data_dir.is_none(),
-                format!("the SSH login of {} does not lead to the host of its mysqld", server.name),
-            );
+        let may_be_unseen = gets_account && self.found.is_preview;
+        let found = match self.mysql.newcomer(&new, deadline()).await {
+            Ok(found) => found,
+            Err(error)
+                if may_be_unseen
+                    && matches!(error.trouble, Trouble::Denied | Trouble::Answered) =>
+            {
+                self.found.unseen = Some(error.why);
+                return Ok(None);
+            }
+            Err(error) => {
+                let why = format!(
+                    "{error}; start its mysqld, and create the account {} there with the privileges of conclave grants --all",
+                    new.admin_account
+                );
+                return Err(PortError { why, ..error });
+            }
+        };
+        let hosts = self.service.handle.hosts();
+        let Some((remote, _)) =
+            hosts.filter(|_| Copier::of(definition, server, &found.facts) == Ok(Copier::Backup))
+        else {
+            return Ok(Some((found, None)));
+        };
+        let whereabouts = self.mysql.whereabouts(&new, deadline()).await?;
+        let limit = deadline().since(SystemClock.now());
+        let report = match remote.check_host(&new, &whereabouts, &[], limit).await {
+            Err(error) if may_be_unseen => {
+                self.found.unseen = Some(error.why);
+                return Ok(Some((found, None)));
+            }
+            report => report?,
+        };
+        let data_dir = report.files.map(|it| it.data_dir);
+        self.refuse(
+            data_dir.is_none(),
+            format!("the SSH login of {} does not lead to the host of its mysqld", server.name),
+        );
+        Ok(Some((found, data_dir)))
+    }
+
+    async fn schemas(&mut self) -> Result<(), PortError> {
+        let primary = self.mysql.newcomer(&self.primary, deadline()).await?;
+        self.found.schemas = primary.schemas.unwrap_or_default();
+        Ok(())
+    }
+
+    async fn added(
+        &mut self,
+        server: &ServerDefinition,
+        makes_account: bool,
+    ) -> Result<(), PortError> {
+        if let Some((found, data_dir)) = self.newcomer(server, makes_account).await? {
+            (self.found.newcomer, self.found.data_dir) = (Some(found), data_dir);
         }
-        self.found.newcomer = Some(found);
-        self.found.schemas =
-            self.mysql.newcomer(&self.primary, deadline()).await?.schemas.unwrap_or_default();
+        self.schemas().await?;
+        if makes_account {
+            return Ok(());
+        }
         let account = server.replication_account.as_str();
-        let entries = self
-            .mysql
-            .setup(&self.primary, &[account].into(), deadline())
-            .await?
-            .accounts
-            .unwrap_or_default();
-        if !makes_account
-            && !entries.iter().any(|it| it.host != "%" && it.password == Password::Right)
-        {
-            self.try_logins(account).await;
+        let setup = self.mysql.setup(&self.primary, &[account].into(), deadline()).await?;
+        let entries = setup.accounts.unwrap_or_default();
+        if !entries.iter().any(|it| it.host != "%" && it.password == Password::Right) {
+            self.try_logins(account, Whom::Majority).await;
         }
         Ok(())
+    }
+
+    async fn successors(&mut self, request: &Replacement) -> Result<(), PortError> {
+        let cluster = self.cluster;
+        for lost in routine::lost_servers(cluster, request) {
+            // The plan refuses that, whatever the new host has.
+            if cluster.is_primary(&lost.name) {
+                return Ok(());
+            }
+            if let Some(found) = self.newcomer(&request.moved(lost), true).await? {
+                self.found.successors.insert(lost.name.clone(), found);
+            }
+        }
+        self.schemas().await
     }
 }

@@ -4,14 +4,18 @@ mod findings;
 mod preview;
 mod verify;
 
+use std::time::Duration;
+
 use conclave_core::{
     decide::{rules::repair::routine, view::place},
     model::{
         ClusterName,
         routine::{Ending, Item, Kind, Routine},
     },
+    ports::Trouble,
     state::{Command, RoutineChange},
 };
+use tokio::time::{Instant, timeout};
 
 use super::{ApiError, Asker, Service, document, route::PATIENCE};
 use crate::{
@@ -23,6 +27,9 @@ use crate::{
     },
     clock::{SystemClock, wall_ms},
 };
+
+/// The time for all questions to the servers before a routine. A command waits 15 s for its answer.
+const INQUIRY: Duration = Duration::from_secs(13);
 
 /// The routine that a request asks for. `None`: it asks for none, or its argument is malformed.
 pub(super) fn kind_of(ask: &JobRequest) -> Option<Kind> {
@@ -53,9 +60,10 @@ pub(super) fn kind_of(ask: &JobRequest) -> Option<Kind> {
     }
 }
 
-fn refused(reasons: &[String]) -> JobDocument {
+fn refused(reasons: &[String], is_passing: bool) -> JobDocument {
     JobDocument {
         is_over: true,
+        is_passing,
         error: Some(format!("nothing was changed: {}", reasons.join("; "))),
         ..Default::default()
     }
@@ -112,18 +120,22 @@ impl<D: ManagerHandle> Service<D> {
                 self.progress(name, running.id).await
             };
         }
-        let found = match self.findings(asker, name, &kind).await {
-            Ok(found) => found,
-            Err(error) => return Ok(refused(&[error.why])),
+        let began = Instant::now();
+        let found = match timeout(INQUIRY, self.findings(asker, name, &kind, is_dry)).await {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => {
+                let is_late =
+                    error.trouble == Trouble::Silent && began.elapsed() >= findings::ANSWER;
+                return Ok(refused(&[error.why], is_late));
+            }
+            Err(_) => return Ok(refused(&["the servers answer too slowly".into()], true)),
         };
-        match routine::plan(
-            &self.handle.snapshot_of(name).view,
-            name,
-            (&kind, asker.actor()),
-            &found,
-        ) {
-            Err(reasons) => Ok(refused(&reasons)),
-            Ok(routine) if is_dry || routine.item().is_none() => Ok(build::routine::plan(&routine)),
+        let view = self.handle.snapshot_of(name).view;
+        match routine::plan(&view, name, (&kind, asker.actor()), &found) {
+            Err(reasons) => Ok(refused(&reasons, routine::awaits_answer(&view, name))),
+            Ok(routine) if is_dry || routine.item().is_none() => {
+                Ok(JobDocument { unseen: found.unseen, ..build::routine::plan(&routine) })
+            }
             Ok(routine) => {
                 let id = routine.id;
                 self.change_routine(name, RoutineChange::Begin(Box::new(routine))).await?;
