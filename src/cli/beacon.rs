@@ -55,7 +55,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             address.port()
         )));
     }
-    let calls = Calls::new(reach, &args.cluster)?;
+    let calls = Calls::new(&reach.following(None), &args.cluster)?;
     log("info", LogFormat::Text)?;
     let listen = |kind| {
         signal(kind).map_err(|error| Failure::refused(format!("listen for signals: {error}")))

@@ -82,7 +82,8 @@ fn seconds(text: &str) -> Result<u64, String> {
 }
 
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {
-    let (first, reach) = (reach.managers()?.into_parts(), reach.clone());
+    let reach = reach.following(Some(args.state_dir.clone()));
+    let first = reach.managers()?.into_parts();
     log("info", LogFormat::Text)?;
     let renewed = move || Some(reach.managers().ok()?.into_parts());
     let lease = Lease(Millis(args.lease * 1000));

@@ -10,7 +10,11 @@ const GROUPS: [(&str, &[&str], &[&str]); 6] = [
         &["events", "explain", "check", "errant", "audit"],
     ),
     ("Change the primary", &["switchover", "failover", "drill"], &["abandon"]),
-    ("Maintain", &["drain", "undrain", "pause", "resume", "rejoin", "set"], &["server", "routine"]),
+    (
+        "Maintain",
+        &["drain", "undrain", "pause", "resume", "rejoin", "set"],
+        &["host", "server", "routine"],
+    ),
     ("Set up", &["init", "join"], &["cluster", "group", "grants", "tls", "token", "uninstall"]),
     ("Run a service", &[], &["manager", "proxy", "witness", "guard", "beacon"]),
     ("Other", &[], &["node", "install-mha-names", "completions", "man-pages", "version"]),

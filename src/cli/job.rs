@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, stdin};
 
 use conclave_core::model::routine::Kind;
+use tokio::time::Instant;
 use tonic::{Code, Response};
 
 use super::{
@@ -10,7 +11,7 @@ use super::{
     bar::Bar,
     failover::ask_for_name,
     reach::{Reach, caller, ensure, read, tell},
-    waits::POLL,
+    waits::{BUSY_SERVER, POLL},
 };
 use crate::adapters::mysql::CloneProgress;
 use crate::api::{
@@ -44,11 +45,18 @@ impl<'a> Job<'a> {
         JobRequest { caller: caller(), cluster, kind, argument, dry_run, id }
     }
 
+    /// Every routine begins here. A busy server may miss one probe, so a refusal for a late answer is tried again.
     async fn ask(self, dry_run: bool, id: u64) -> Result<JobDocument, Failure> {
-        read(
-            &tell(self.reach.managers()?.any().await?, self.request(dry_run, id), AdminClient::job)
-                .await?,
-        )
+        let until = Instant::now() + BUSY_SERVER;
+        loop {
+            let there = self.reach.managers()?.any().await?;
+            let answer: JobDocument =
+                read(&tell(there, self.request(dry_run, id), AdminClient::job).await?)?;
+            if !answer.is_passing || Instant::now() >= until {
+                return Ok(answer);
+            }
+            tokio::time::sleep(POLL * 2).await;
+        }
     }
 
     /// The job's dry run. It is empty if the caller is no admin.

@@ -27,6 +27,7 @@ mod import;
 mod init;
 mod intervene;
 mod job;
+mod known_managers;
 mod manager;
 mod manual;
 mod members;
@@ -128,6 +129,9 @@ enum Command {
     /// Add or remove a replica, or accept a restored one
     #[command(subcommand)]
     Server(server::Command),
+    /// Replace a lost host
+    #[command(subcommand)]
+    Host(fleet::host::Command),
     /// Form the group of managers, and change its members
     #[command(subcommand)]
     Group(group::Command),
@@ -279,6 +283,7 @@ fn run(cli: Cli, dry_run: Option<convention::DryRun>, start: Start) -> Done {
             Command::Join(args) => init::join(args).await,
             Command::Cluster(command) => cluster::run(&reach, command).await,
             Command::Server(command) => server::run(&reach, command).await,
+            Command::Host(command) => Box::pin(fleet::host::run(&reach, command)).await,
             Command::Group(command) => group::run(&reach, command).await,
             Command::Grants(args) => grants::run(&args),
             Command::Tls(command) => tls::run(&reach, command).await,

@@ -108,20 +108,46 @@ pub struct Args {
 pub(super) struct Calls {
     reach: Reach,
     cluster: String,
-    lines: Vec<(String, Mutex<Option<AdminClient<Channel>>>)>,
+    /// The list only grows, so each manager keeps its place.
+    lines: Mutex<Vec<Line>>,
+}
+
+#[derive(Clone)]
+struct Line {
+    address: String,
+    is_member: bool,
+    open: Option<AdminClient<Channel>>,
 }
 
 impl Calls {
     pub(super) fn new(reach: &Reach, cluster: &str) -> Result<Self, Failure> {
-        let (addresses, _) = reach.managers()?.into_parts();
-        let lines = addresses.into_iter().map(|address| (address, Mutex::default())).collect();
-        Ok(Self { reach: reach.clone(), cluster: cluster.into(), lines })
+        let calls = Self { reach: reach.clone(), cluster: cluster.into(), lines: Mutex::default() };
+        calls.follow_group()?;
+        Ok(calls)
+    }
+
+    fn follow_group(&self) -> Result<(), Failure> {
+        let (members, _) = self.reach.managers()?.into_parts();
+        let mut lines = self.lines.lock().unpoisoned();
+        lines.iter_mut().for_each(|it| it.is_member = members.contains(&it.address));
+        for address in members {
+            if lines.iter().all(|it| it.address != address) {
+                lines.push(Line { address, is_member: true, open: None });
+            }
+        }
+        Ok(())
+    }
+
+    fn line(&self, manager: usize) -> Line {
+        self.lines.lock().unpoisoned()[manager].clone()
     }
 }
 
 impl Managers for Calls {
     fn count(&self) -> usize {
-        self.lines.len()
+        // The files may be unreadable for a moment.
+        self.follow_group().ok();
+        self.lines.lock().unpoisoned().len()
     }
 
     async fn ask(
@@ -158,17 +184,19 @@ impl Calls {
         reconnects: bool,
         request: ProxyRequest,
     ) -> Result<T, String> {
-        let (address, line) = &self.lines[manager];
-        let open = line.lock().unpoisoned().clone().filter(|_| !reconnects);
-        let mut there = match open {
+        let Line { address, is_member, open } = self.line(manager);
+        if !is_member {
+            return Err(format!("the manager at {address} has left the group"));
+        }
+        let mut there = match open.filter(|_| !reconnects) {
             Some(there) => there,
             // Each new connection reads the certificate again, which may have been renewed.
             None => {
                 let (_, tls) = self.reach.managers().map_err(|failure| failure.text)?.into_parts();
-                client::connect(address, tls.as_ref()).await.map_err(|error| error.to_string())?
+                client::connect(&address, tls.as_ref()).await.map_err(|error| error.to_string())?
             }
         };
-        *line.lock().unpoisoned() = Some(there.clone());
+        self.lines.lock().unpoisoned()[manager].open = Some(there.clone());
         let answer = there
             .proxy(ProxyRequest { caller: caller(), cluster: self.cluster.clone(), ..request })
             .await;
@@ -179,7 +207,7 @@ impl Calls {
 }
 
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {
-    let calls = Calls::new(reach, &args.cluster)?;
+    let calls = Calls::new(&reach.following(args.state_dir.clone()), &args.cluster)?;
     log("info", LogFormat::Text)?;
     allow_files(args.max_connections);
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
@@ -259,14 +287,16 @@ async fn check(settings: &Settings, calls: &Calls) -> Done {
         has_stopped: true,
         ..Default::default()
     };
-    for manager in 0..calls.count() {
+    calls.reach.managers()?.learn(0).await;
+    let members: Vec<usize> = (0..calls.count()).filter(|it| calls.line(*it).is_member).collect();
+    for manager in members.iter().copied() {
         let answer = tokio::time::timeout(settings.wait, calls.ask(manager, &report, None)).await;
         answer
             .unwrap_or_else(|_| {
-                Err(format!("manager at {} does not answer", calls.lines[manager].0))
+                Err(format!("manager at {} does not answer", calls.line(manager).address))
             })
             .map_err(Failure::unreachable)?;
     }
-    println!("the options are valid, and all {} managers answer", calls.count());
+    println!("the options are valid, and all {} managers answer", members.len());
     Ok(0)
 }

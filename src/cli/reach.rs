@@ -1,9 +1,10 @@
 //! How the managers are reached: flags, and one question to the first manager that answers.
 
 use std::{
-    collections::VecDeque,
+    collections::BTreeSet,
     future::Future,
     path::{Path, PathBuf},
+    sync::{Mutex, Once},
     time::Duration,
 };
 
@@ -15,12 +16,12 @@ use tonic::{
     transport::{Channel, ClientTlsConfig},
 };
 
-use super::Failure;
+use super::{Failure, known_managers::KnownManagers};
 use crate::{
     api::{
-        client::{self, is_lost},
+        client::{self, Unreachable, is_lost},
         document::FORMAT,
-        pb::{Caller, Document, admin_client::AdminClient},
+        pb::{Caller, Document, HelloReply, admin_client::AdminClient},
         text::{safe, safe_lines},
     },
     cli::waits::POLL,
@@ -28,12 +29,24 @@ use crate::{
         ClientConfig, Security,
         client::{DEFAULT_FILE, Given},
     },
+    contain::Unpoisoned,
     input,
     tls::TlsFiles,
 };
 
 /// How long a manager may take to answer. A call that it passes on may wait for an election.
 const ANSWER: Duration = Duration::from_secs(15);
+
+/// The pause between two questions of a service for the group's managers.
+const LEARNING: Duration = Duration::from_secs(5);
+
+/// The managers for which this command has waited in vain. It asks them last from then on.
+static SILENT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+/// The order in which managers are asked. One without a leader may have been removed, and one without a group knows nothing.
+fn rank(hello: &HelloReply) -> u8 {
+    if hello.has_group { u8::from(hello.lacks_leader) } else { 2 }
+}
 
 /// Flags of all commands that ask a manager.
 #[derive(Clone, Debug, Default, Args)]
@@ -71,6 +84,9 @@ pub struct Reach {
     )]
     #[arg(help = format!("File with these settings [default: {DEFAULT_FILE}]"))]
     pub(super) client_config: Option<PathBuf>,
+    /// Of a service: its own folders for a changed list of the managers.
+    #[arg(skip)]
+    state_dirs: Option<Vec<PathBuf>>,
 }
 
 /// Managers that can be asked.
@@ -79,6 +95,8 @@ pub(super) struct Managers {
     tls: Option<ClientTlsConfig>,
     /// The file of the CAs that `tls` trusts.
     pub ca: Option<PathBuf>,
+    /// `None`: the caller wants exactly these managers.
+    known: Option<KnownManagers>,
 }
 
 /// Flags that are not given, for programs with other ones.
@@ -99,7 +117,25 @@ impl Reach {
     pub(super) fn at(address: String, files: TlsFiles) -> Self {
         let (managers, insecure, client_config) = (vec![address], false, None);
         let (ca, cert, key) = (Some(files.ca), Some(files.cert), Some(files.key));
-        Self { managers, ca, cert, key, insecure, client_config }
+        Self { managers, ca, cert, key, insecure, client_config, state_dirs: None }
+    }
+
+    /// For a proxy, a beacon or a guard. From now on a task follows each change of the group, even if flags name the managers.
+    pub(super) fn following(&self, state_dir: Option<PathBuf>) -> Self {
+        let of_unit = std::env::var_os("STATE_DIRECTORY").map(PathBuf::from);
+        let state_dirs = Some(state_dir.into_iter().chain(of_unit).collect());
+        let reach = Self { state_dirs, ..self.clone() };
+        let own = reach.clone();
+        tokio::spawn(async move {
+            // A removed manager may answer too, so each round begins with another one.
+            for round in 0_usize.. {
+                if let Ok(managers) = own.managers() {
+                    managers.learn(round).await;
+                }
+                sleep(LEARNING).await;
+            }
+        });
+        reach
     }
 
     /// The same person, asking these managers.
@@ -124,6 +160,7 @@ impl Reach {
 
     /// The same, for managers whose addresses are known otherwise.
     pub(super) fn managers_at(&self, addresses: Vec<String>) -> Result<Managers, Failure> {
+        let is_of_file = addresses.is_empty();
         let (config, notes) = ClientConfig::resolve_with_notes(Given {
             managers: addresses,
             ca: self.ca.clone(),
@@ -132,14 +169,37 @@ impl Reach {
             insecure: self.insecure,
             file: self.client_config.clone(),
         })?;
-        notes.iter().for_each(|note| eprintln!("note: {note}"));
+        static NOTED: Once = Once::new();
+        if !notes.is_empty() {
+            NOTED.call_once(|| notes.iter().for_each(|note| eprintln!("note: {note}")));
+        }
         let (tls, ca) = match config.security {
             Security::Insecure => (None, None),
             Security::Tls(files) => {
                 (Some(files.load().map_err(unreadable)?.client), Some(files.ca))
             }
         };
-        Ok(Managers { addresses: config.managers, tls, ca })
+        let file = self.client_config.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
+        let neighbour = if is_of_file { Some(file) } else { ca.as_deref() };
+        let beside =
+            neighbour.and_then(|it| Some(std::path::absolute(it).ok()?.parent()?.to_owned()));
+        let places = match &self.state_dirs {
+            Some(own) => Some((own.iter().cloned().chain(beside).collect(), None)),
+            None => is_of_file.then(|| {
+                (Vec::from_iter(beside), input::home().map(|it| it.join(".local/state/conclave")))
+            }),
+        };
+        let known = places.map(|it| KnownManagers::new(config.managers.clone(), ca.as_deref(), it));
+        let mut addresses = match &known {
+            Some(known) if self.state_dirs.is_some() => known.members(),
+            Some(known) => known.all(),
+            None => config.managers,
+        };
+        if self.state_dirs.is_none() {
+            let silent = SILENT.lock().unpoisoned();
+            addresses.sort_by_key(|it| silent.contains(it));
+        }
+        Ok(Managers { addresses, tls, ca, known })
     }
 }
 
@@ -157,7 +217,34 @@ impl Managers {
 
     /// One of them, or another of their group.
     pub(super) fn only(&self, address: &str) -> Self {
-        Self { addresses: vec![address.to_owned()], tls: self.tls.clone(), ca: self.ca.clone() }
+        let (tls, ca) = (self.tls.clone(), self.ca.clone());
+        Self { addresses: vec![address.to_owned()], tls, ca, known: None }
+    }
+
+    async fn greet(
+        &self,
+        address: &str,
+    ) -> Result<(AdminClient<Channel>, HelloReply), Unreachable> {
+        let began = Instant::now();
+        let greeted = client::greet(address, self.tls.as_ref()).await;
+        match &greeted {
+            Ok((_, hello)) => self.known.iter().for_each(|it| it.note(hello)),
+            Err(_) if began.elapsed() >= POLL => {
+                _ = SILENT.lock().unpoisoned().insert(address.into())
+            }
+            Err(_) => {}
+        }
+        greeted
+    }
+
+    /// Greets the managers in turn, until one answers that has a leader.
+    pub(super) async fn learn(&self, first: usize) {
+        let all = self.known.as_ref().map(KnownManagers::all).unwrap_or_default();
+        for address in all.iter().cycle().skip(first % all.len().max(1)).take(all.len()) {
+            if self.greet(address).await.is_ok_and(|(_, hello)| rank(&hello) == 0) {
+                return;
+            }
+        }
     }
 
     /// Asks something that changes nothing: a manager that does not answer is passed over.
@@ -184,14 +271,14 @@ impl Managers {
         let mut troubles = Vec::new();
         let mut poor = None;
         let mut addresses = self.addresses.iter();
-        // One whose host was set up anew knows nothing, and is asked only if there is nobody else.
-        let mut outsiders = VecDeque::new();
+        let mut outsiders = Vec::new();
         loop {
             let (address, there) = match addresses.next() {
-                Some(address) => match client::greet(address, self.tls.as_ref()).await {
-                    Ok((there, hello)) if hello.has_group => (address, there),
-                    Ok((there, _)) => {
-                        outsiders.push_back((address, there));
+                Some(address) => match self.greet(address).await {
+                    Ok((there, hello)) if rank(&hello) == 0 => (address, there),
+                    Ok((there, hello)) => {
+                        outsiders.push((rank(&hello), address, there));
+                        outsiders.sort_by_key(|it| it.0);
                         continue;
                     }
                     Err(error) => {
@@ -199,10 +286,11 @@ impl Managers {
                         continue;
                     }
                 },
-                None => match outsiders.pop_front() {
-                    Some(outsider) => outsider,
-                    None => break,
-                },
+                None if outsiders.is_empty() => break,
+                None => {
+                    let (_, address, there) = outsiders.remove(0);
+                    (address, there)
+                }
             };
             match timeout(ANSWER, question(there)).await {
                 Ok(Ok(answer)) => {
@@ -226,15 +314,15 @@ impl Managers {
     /// A manager that said hello, for something that must be said once only; one of a group if there is one.
     pub(super) async fn any(&self) -> Result<AdminClient<Channel>, Failure> {
         let mut troubles = Vec::new();
-        let mut outsider = None;
+        let mut outsiders = Vec::new();
         for address in &self.addresses {
-            match client::greet(address, self.tls.as_ref()).await {
-                Ok((there, hello)) if hello.has_group => return Ok(there),
-                Ok((there, _)) => outsider = outsider.or(Some(there)),
+            match self.greet(address).await {
+                Ok((there, hello)) if rank(&hello) == 0 => return Ok(there),
+                Ok((there, hello)) => outsiders.push((rank(&hello), there)),
                 Err(error) => troubles.push(error.to_string()),
             }
         }
-        outsider.ok_or_else(|| nobody(&troubles))
+        outsiders.into_iter().min_by_key(|it| it.0).map(|it| it.1).ok_or_else(|| nobody(&troubles))
     }
 }
 

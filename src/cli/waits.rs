@@ -10,3 +10,6 @@ pub(super) const QUICK_POLL: Duration = Duration::from_millis(50);
 
 /// The time that a server or its host has for one answer.
 pub(super) const SERVER_ANSWER: Duration = Duration::from_secs(5);
+
+/// The time for which a command asks a server again that answers too late.
+pub(super) const BUSY_SERVER: Duration = Duration::from_secs(30);

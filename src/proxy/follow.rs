@@ -34,6 +34,7 @@ const WAKING: Duration = Duration::from_secs(1);
 
 /// The calls to the managers.
 pub trait Managers: Send + Sync + 'static {
+    /// It grows when the group gets a new manager. Each manager keeps its number.
     fn count(&self) -> usize;
 
     /// Gives the report to one manager. The manager answers once its routing differs from `known`, or after a moment.
@@ -85,9 +86,10 @@ impl<M: Managers> Follower<M> {
             inquiry::answer(&it.managers, || lock(&it.answers).latest(), inquiries).await
         });
         tasks.spawn(follower.clone().store());
-        for manager in 0..follower.managers.count() {
-            tasks.spawn(follower.clone().follow(manager));
-        }
+        let it = follower.clone();
+        tasks.spawn(
+            async move { for_each(&it.managers, |manager| it.clone().follow(manager)).await },
+        );
         tasks.spawn(follower.clone().age());
         tasks.spawn(follower.clone().count_ackers());
         tasks.spawn(crate::trial::answer(follower.shared.clone()));
@@ -243,6 +245,20 @@ impl<M: Managers> Follower<M> {
             });
         }
         calls.join_all().await;
+    }
+}
+
+/// Runs one task for each manager, also for those that join the group later.
+pub(crate) async fn for_each<F>(managers: &impl Managers, task: impl Fn(usize) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let mut tasks = JoinSet::new();
+    loop {
+        // No task ends.
+        let new = tasks.len()..managers.count();
+        new.for_each(|manager| _ = tasks.spawn(task(manager)));
+        sleep(PATIENCE).await;
     }
 }
 

@@ -10,6 +10,10 @@ use std::{
 };
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use conclave_core::{
+    model::{ClusterName, ServerDefinition},
+    ports::Place,
+};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::{Pid, Uid, User},
@@ -23,7 +27,7 @@ use crate::{
     },
     cli::{
         Done, Failure, guard,
-        init::{hosts, witnesses},
+        init::{hosts, late_guard::ManagersLogin, witnesses},
     },
     config::{self, ClientConfig, ManagerConfig, Security, witness::WitnessConfig},
     tls::TlsFiles,
@@ -50,6 +54,10 @@ pub(super) enum Request {
     Reload { files: Vec<File> },
     /// Writes the missing files of a manager without data, and starts it. `id` replaces the one in its configuration.
     Restore { pack: Pack, id: Option<u64>, is_dry: bool },
+    /// Writes these files unless the host has a witness's configuration, and starts the witness.
+    Witness { files: Vec<File> },
+    /// Prints the manager's [`ManagersLogin`] for this server.
+    Login { cluster: ClusterName, account: String, server: Box<ServerDefinition> },
     /// Stops the manager and an unused witness, and deletes their files.
     Remove,
 }
@@ -76,6 +84,10 @@ pub(super) struct Pack {
 }
 
 impl File {
+    pub fn new(path: PathBuf, (mode, owner): (u32, &str), content: &[u8]) -> Self {
+        Self { path, mode, owner: owner.into(), base64: STANDARD.encode(content) }
+    }
+
     pub fn read(path: &Path) -> io::Result<Self> {
         let meta = fs::metadata(path)?;
         if meta.len() > MOST_BYTES {
@@ -95,6 +107,10 @@ impl File {
 
     pub fn content(&self) -> Vec<u8> {
         STANDARD.decode(&self.base64).unwrap_or_default()
+    }
+
+    pub fn at(self, path: PathBuf) -> Self {
+        Self { path, ..self }
     }
 
     pub fn with_content(&self, content: &[u8]) -> Self {
@@ -163,6 +179,19 @@ pub(in crate::cli) fn run(Args { config }: &Args) -> Done {
                 .map_err(Failure::refused)?;
         }
         Request::Restore { pack, id, is_dry } => restore(config, &pack, id, is_dry)?,
+        Request::Witness { files } => {
+            let is_new = !config.with_file_name(witnesses::CONFIG).exists();
+            for file in files.iter().filter(|_| is_new) {
+                // No folder is below the manager's file, so each new folder is public.
+                file.write(config).map_err(failed(&file.path))?;
+            }
+            start_witness(config)?;
+        }
+        Request::Login { cluster, account, server } => {
+            let place = Place { cluster, admin_account: account, server: *server };
+            let login = ManagersLogin::of(&load(config)?, &place).map_err(Failure::refused)?;
+            println!("{}", serde_json::to_string(&login).map_err(Failure::refused)?)
+        }
         Request::Remove => remove(config)?,
     }
     Ok(0)
@@ -299,8 +328,12 @@ pub(super) fn restore(
     {
         println!("its guard did not start: {}", failure.text());
     }
-    // A witness with an empty directory gets new copies from the managers.
-    if pack.has_witness && !systemctl(config, "enable", witnesses::UNIT)? {
+    if pack.has_witness { start_witness(config) } else { Ok(()) }
+}
+
+/// A witness with an empty directory gets new copies from the managers.
+fn start_witness(config: &Path) -> Result<(), Failure> {
+    if !systemctl(config, "enable", witnesses::UNIT)? {
         let file = config.with_file_name(witnesses::CONFIG);
         println!("start its witness too: conclave witness --config {}", file.display());
     }

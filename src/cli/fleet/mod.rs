@@ -4,7 +4,9 @@
 pub(super) mod authority;
 pub(super) mod backup;
 pub(super) mod files;
+pub(super) mod host;
 mod moving;
+pub(super) mod new_server;
 pub(super) mod uninstall;
 
 use std::{path::PathBuf, process::Command};
@@ -32,21 +34,48 @@ fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
 }
 
+fn address_of(host: &str, port: impl std::fmt::Display) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
 impl Hosts {
-    /// Secrets travel on standard input and output, never in a command line.
-    fn ask(&self, address: &str, request: &Request) -> Result<String, Failure> {
-        let (host, user) = (host_of(address), &self.ssh_user);
-        let sudo = if user == "root" { "" } else { "sudo -n " };
-        let line = format!(
-            "{sudo}conclave manager-files --config {}",
-            quote(&self.manager_config.to_string_lossy())
-        );
+    /// For a command without these flags.
+    pub(super) fn as_user(ssh_user: &str) -> Self {
+        Self { ssh_user: ssh_user.into(), manager_config: files::CONFIG.into() }
+    }
+
+    /// Runs a command line as root.
+    fn run(&self, host: &str, line: &str, input: &str) -> Result<String, Failure> {
+        let user = &self.ssh_user;
+        let line = format!("{}{line}", if user == "root" { "" } else { "sudo -n " });
         let mut ssh = Command::new("ssh");
         ssh.args(["-T", "-o", "ConnectTimeout=10", "-l", user, "--", host, &line]);
-        let input = serde_json::to_string(request).map_err(Failure::refused)?;
-        hosts::run(&mut ssh, &input).map_err(|why| {
+        hosts::run(&mut ssh, input).map_err(|why| {
             Failure::refused(format!("{user}@{host}: {}", why.trim_start_matches("conclave: ")))
         })
+    }
+
+    /// Secrets travel on standard input and output, never in a command line.
+    fn ask(&self, address: &str, request: &Request) -> Result<String, Failure> {
+        let config = quote(&self.manager_config.to_string_lossy());
+        let input = serde_json::to_string(request).map_err(Failure::refused)?;
+        self.run(host_of(address), &format!("conclave manager-files --config {config}"), &input)
+    }
+
+    /// The files of the first of these managers whose host gives them.
+    fn any_pack<'a>(
+        &self,
+        reach: &Reach,
+        managers: &'a [String],
+    ) -> Result<(&'a str, Pack), Failure> {
+        let mut faults = String::new();
+        for address in managers {
+            match self.pack(reach, address) {
+                Ok(pack) => return Ok((address, pack)),
+                Err(failure) => faults += &format!("\n  {}", failure.text()),
+            }
+        }
+        Err(Failure::refused(format!("no manager's files could be read:{faults}")))
     }
 
     /// The SSH name may lead to a manager of another group. That manager trusts no CA that the operator trusts.
@@ -77,6 +106,23 @@ fn is_of_group(reach: &Reach, pack: &Pack) -> Result<bool, Failure> {
         pack.identities.first().and_then(|[ca, ..]| pack.file(ca)).map(files::File::content),
     );
     Ok(ours == theirs || ours.iter().any(|it| theirs.contains(it)))
+}
+
+/// Refuses a folder that cannot sign a certificate for this group. A group without TLS needs none.
+fn check_authority(reach: &Reach, dir: &std::path::Path) -> Result<(), Failure> {
+    let Some(trusted) = reach.managers()?.ca else { return Ok(()) };
+    let certificates = |file: PathBuf| {
+        let pem = std::fs::read(file).unwrap_or_default();
+        CertificateDer::pem_slice_iter(&pem).flatten().collect::<Vec<_>>()
+    };
+    let (trusted, own) = (certificates(trusted), certificates(dir.join("ca.pem")));
+    match dir.join("ca.key").exists() && own.iter().any(|it| trusted.contains(it)) {
+        true => Ok(()),
+        false => Err(Failure::refused(format!(
+            "the new host needs a certificate, and {} lacks the key of this group's CA; run the command where you ran conclave init, or name the CA's folder with --dir",
+            dir.display()
+        ))),
+    }
 }
 
 /// Adds the way without SSH to the error of a login.

@@ -2,9 +2,11 @@
 
 use std::{fs, path::Path};
 
-use super::{files::Pack, host_of};
+use conclave_core::model::WitnessDefinition;
+
+use super::{address_of, files::Pack, host_of};
 use crate::{
-    cli::members::Member,
+    cli::{guard, init::witnesses, known_managers, members::Member},
     tls::{self, TlsFiles},
 };
 
@@ -50,6 +52,47 @@ pub(super) fn moved(
     // The cluster file names the witnesses' lost hosts.
     pack.has_witness = false;
     with_managers(pack, all, config)
+}
+
+/// Removes what belongs to the host that the files came from, and names the certificate after the new manager. The witness gets that
+/// certificate too.
+pub(super) fn of_its_own(
+    mut pack: Pack,
+    (member, witness_port): (&Member, Option<u16>),
+    config: &Path,
+) -> Result<Pack, String> {
+    let of_host = [guard::ENV, "proxy", "beacon"].map(|it| config.with_file_name(it));
+    pack.files.retain(|file| {
+        let name = file.path.file_name().unwrap_or_default().to_string_lossy();
+        !of_host.iter().any(|it| file.path.starts_with(it))
+            && !name.starts_with(known_managers::PREFIX)
+    });
+    let mut paths = toml::Table::new();
+    if let Some([ca, cert, key]) = pack.identities.first().cloned() {
+        paths.insert("ca".into(), ca.display().to_string().into());
+        for (name, old, ending) in [("cert", cert, "pem"), ("key", key, "key")] {
+            let new = old.with_file_name(format!("m{}.{ending}", member.id));
+            let Some(file) = pack.file(&old).cloned() else { continue };
+            // The command line on that host may use the manager's certificate.
+            let is_shared = pack.identities.iter().skip(1).flatten().any(|it| *it == old);
+            pack.files.retain(|it| it.path != new && (is_shared || it.path != old));
+            paths.insert(name.into(), new.display().to_string().into());
+            pack.files.push(file.at(new));
+        }
+    }
+    let with_certificate = |table: &mut toml::Table| {
+        if let Some(tls) = table.get_mut("tls").and_then(toml::Value::as_table_mut) {
+            tls.extend(paths.clone());
+        }
+    };
+    edit(&mut pack, config, with_certificate)?;
+    edit(&mut pack, &config.with_file_name(witnesses::CONFIG), |table| {
+        with_certificate(table);
+        let any = if host_of(&member.address).contains(':') { "::" } else { "0.0.0.0" };
+        let port = witness_port.unwrap_or(WitnessDefinition::PORT);
+        table.insert("listen".into(), address_of(any, port).into());
+    })?;
+    Ok(pack)
 }
 
 /// The same files, with a command line that asks these managers.

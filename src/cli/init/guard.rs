@@ -42,17 +42,16 @@ pub(super) fn needed(
     if !definition.mode.counts_acks() || definition.policy.watch_only {
         return Vec::new();
     }
+    definition.servers.iter().filter(|it| !has_manager(it, managers)).cloned().collect()
+}
+
+pub(super) fn has_manager(server: &ServerDefinition, managers: &[Manager]) -> bool {
     let addresses = |host: &str| -> Vec<IpAddr> {
         (host, 0).to_socket_addrs().into_iter().flatten().map(|it| it.ip()).collect()
     };
-    let of_managers: Vec<IpAddr> =
-        managers.iter().flat_map(|it| addresses(&it.address.host)).collect();
-    let has_manager = |server: &ServerDefinition| {
-        let names = [server.host.as_str(), server.name.as_str()];
-        managers.iter().any(|it| names.contains(&it.address.host.as_str()))
-            || addresses(&server.host).iter().any(|it| of_managers.contains(it))
-    };
-    definition.servers.iter().filter(|it| !has_manager(it)).cloned().collect()
+    let (names, own) = ([server.host.as_str(), server.name.as_str()], addresses(&server.host));
+    let mut hosts = managers.iter().map(|it| it.address.host.as_str());
+    hosts.any(|host| names.contains(&host) || addresses(host).iter().any(|it| own.contains(it)))
 }
 
 impl GuardBundle {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use conclave_core::{
     model::{ClusterName, Mono, ServerDefinition, ServerFacts},
-    ports::{Mysql, Place, PortError, Trouble},
+    ports::{Place, PortError, Trouble},
 };
 use secrecy::SecretString;
 
@@ -54,7 +54,7 @@ impl Login {
         let mut refusal = PortError::not_done(Trouble::Local, "no ssl_mode was tried");
         for ssl_mode in self.ssl.modes() {
             let (port, place) = (self.port(ssl_mode)?, self.place(address));
-            let facts = match port.look(&place, deadline()).await {
+            let facts = match port.look_patiently(&place, SERVER_ANSWER).await {
                 Err(error)
                     if is_look
                         && error.trouble != Trouble::Silent

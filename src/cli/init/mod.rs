@@ -14,6 +14,7 @@ mod further;
 mod guard;
 pub(super) mod hosts;
 mod join;
+pub(super) mod late_guard;
 mod login;
 mod look;
 mod newcomer;
@@ -47,7 +48,7 @@ use self::{
 pub(super) use self::{
     further::secrets,
     join::{Args as JoinArgs, run as join},
-    newcomer::admit,
+    newcomer::{admit, admit_to_host},
     protect::{Args as ProtectArgs, run as protect},
     proxy::write_bundle as write_proxy_bundle,
 };
@@ -204,6 +205,13 @@ const HEAL_NEEDS_QUORUM: &str = "--heal needs quorum mode; choose that mode, or 
 /// The hosts of a new group's managers, each as `HOST:PORT`.
 pub(super) fn manager_hosts(named: &[String]) -> Result<Vec<String>, String> {
     Ok(draft::manager_addresses(&named.join(","))?.iter().map(ToString::to_string).collect())
+}
+
+/// A host name or an IP address.
+pub(super) fn host(text: &str) -> Result<String, String> {
+    Address::new(text, 1)
+        .map(|it| it.host)
+        .ok_or_else(|| "expected a host name or an IP address, without a port".into())
 }
 
 fn server(text: &str) -> Result<Address, String> {

@@ -1,8 +1,8 @@
-//! Lets the managers log in to an empty server and to its host, for `conclave server add --create-account`.
+//! Lets the managers log in to an empty server and to its host, for `conclave server add --create-account` and `conclave host replace`.
 
 use std::collections::BTreeSet;
 
-use conclave_core::ports::Place;
+use conclave_core::{model::ServerDefinition, ports::Place};
 use secrecy::SecretString;
 
 use super::{accounts::Found, address::Address, further::secrets, hosts::Ssh};
@@ -20,7 +20,7 @@ pub(in crate::cli) async fn admit(
     is_dry: bool,
 ) -> Result<(), Failure> {
     let (server, user) = (&new.server, new.admin_account.as_str());
-    let ssh = Ssh { ssh_user: server.ssh.as_ref().map(|it| it.user.clone()), ..Ssh::default() };
+    let ssh = login_to(server);
     let failed = |why: String| {
         Failure::refused(format!(
             "cannot create the managers' account on {}: {why}\nYour SSH login to that host must work, and the command mysql must \
@@ -37,7 +37,7 @@ pub(in crate::cli) async fn admit(
             server.name
         )));
     }
-    let host = server.ssh.as_ref().map(|_| ssh.probe(&server.host, &found.pid_file)).transpose()?;
+    admit_to_host(reach, new, is_dry).await?;
     if is_dry {
         return Ok(());
     }
@@ -54,13 +54,31 @@ pub(in crate::cli) async fn admit(
             )
             .map_err(failed)?;
     }
-    let Some(host) = host else { return Ok(()) };
+    Ok(())
+}
+
+fn login_to(server: &ServerDefinition) -> Ssh {
+    Ssh { ssh_user: server.ssh.as_ref().map(|it| it.user.clone()), ..Ssh::default() }
+}
+
+/// Gives the managers the host's keys, and the host the managers' key.
+pub(in crate::cli) async fn admit_to_host(
+    reach: &Reach,
+    new: &Place,
+    is_dry: bool,
+) -> Result<(), Failure> {
+    let (server, ssh) = (&new.server, login_to(&new.server));
+    let host = server.ssh.as_ref().map(|it| ssh.probe(&it.host, "")).transpose()?;
+    let Some(host) = host.filter(|_| !is_dry) else { return Ok(()) };
     let keys = Entry { value: Some(host.keys.clone()), ..Entry::default() };
-    let entries = Entries::from([(Name::HostKeys(server.name.as_str()).key(&new.cluster), keys)]);
+    let entries = Entries::from([(Name::HostKeys(&server.host).key(&new.cluster), keys)]);
     let entries = serde_json::to_string(&entries).map_err(Failure::refused)?;
-    let theirs = secrets(reach, SecretsRequest { entries, spread: true, ..Default::default() })
-        .await?
-        .public_keys;
+    let theirs = secrets(
+        reach,
+        SecretsRequest { entries, spread: true, to_majority: true, ..Default::default() },
+    )
+    .await?
+    .public_keys;
     for key in theirs.iter().filter_map(|keys| keys.first()).collect::<BTreeSet<_>>() {
         ssh.authorize(std::slice::from_ref(&host), &format!("{key} conclave-{}", new.cluster))
             .map_err(Failure::refused)?;

@@ -1,6 +1,6 @@
 //! `conclave server add` and `conclave server remove`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
 use conclave_core::{
@@ -11,15 +11,14 @@ use secrecy::SecretString;
 
 use super::{
     Done, Failure,
+    fleet::{Hosts, authority_dir, new_server},
     job::{self, Job},
     reach::{Managers, Reach},
+    rebuild,
     ssl::Ssl,
     stored,
 };
-use crate::{
-    adapters::secrets::Secrets,
-    api::pb::{JobKind, SecretsRequest},
-};
+use crate::api::pb::JobKind;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -60,7 +59,8 @@ pub struct RemoveArgs {
 ///
 /// The new server needs the managers' account. --create-account creates it with your own SSH login, adds
 /// the managers' key to the host, and creates a replication account in quorum mode. The server's SSH
-/// user, systemd unit and paths are taken from the primary's entry in the configuration.
+/// user, systemd unit and paths are taken from the primary's entry in the configuration. If the other
+/// servers have guards, the command starts one on the new host too, with your own SSH login.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,
@@ -93,6 +93,9 @@ pub struct Args {
     /// The server's rank as a candidate
     #[arg(long, value_enum, default_value = "allow")]
     promotion: Promotion,
+    /// The server acknowledges commits [default: unless acks is 1, and three ackers answer]
+    #[arg(long, conflicts_with = "no_acker")]
+    acker: bool,
     /// The server does not acknowledge commits
     #[arg(long)]
     no_acker: bool,
@@ -102,7 +105,10 @@ pub struct Args {
     /// Secrets file with the password of the managers' MySQL account [default: /etc/conclave/secrets.toml, if you can read it]
     #[arg(long, value_name = "FILE")]
     secrets: Option<PathBuf>,
-    /// Run all checks, and change nothing
+    /// The CA's folder, for the certificate of the server's guard [default: tls, or the one of conclave init]
+    #[arg(long, default_value = "tls", hide_default_value = true)]
+    dir: PathBuf,
+    /// Show the steps, the donor and any reasons to refuse; change nothing
     #[arg(long)]
     dry_run: bool,
     // The managers connect to the server with their own settings.
@@ -138,7 +144,28 @@ async fn add(reach: &Reach, args: Args) -> Done {
     let primary = status.primary.as_deref().and_then(|name| definition.server(&name.into()));
     let primary =
         primary.ok_or_else(|| refused(["the cluster has no primary; see conclave status"]))?;
-    let server = args.entry(primary, definition.mode);
+    let is_reached = |name: &str| status.servers.iter().any(|it| it.name == name && it.is_reached);
+    let ackers = definition.servers.iter().filter(|it| it.acker && is_reached(it.name.as_str()));
+    let has_room = !definition.are_too_many_ackers(ackers.count() + 1);
+    // On MariaDB with witnesses, no server is an acker.
+    let is_usual = has_room && definition.servers.iter().any(|it| it.acker);
+    let acker = args.acker || !args.no_acker && is_usual;
+    let server = ServerDefinition { acker, ..args.entry(primary, definition.mode) };
+    let (export, _) = rebuild::fetch(reach).await?;
+    let addresses: Vec<String> = export.managers.values().map(|it| it.addr.clone()).collect();
+    let is_guarded = export
+        .state
+        .get(&definition.name)
+        .is_some_and(|it| new_server::needs_guard(it, &server, &addresses));
+    let start_guard = async |server: &ServerDefinition| {
+        let (cluster, admin_account) =
+            (definition.name.clone(), definition.admin_account_on(server).clone());
+        let place = Place { cluster, admin_account, server: server.clone() };
+        let hosts = Hosts::as_user(server.ssh.as_ref().map_or("root", |it| &it.user));
+        if is_guarded {
+            hosts.start_guard(reach, &place, (&addresses, &authority_dir(args.dir.clone()))).await;
+        }
+    };
     if let Some(known) = definition.server(&server.name) {
         if (&known.host, known.port) != (&server.host, server.port) {
             return Err(refused([format!(
@@ -165,6 +192,7 @@ async fn add(reach: &Reach, args: Args) -> Done {
         if status.routine.is_some_and(|it| !it.is_over) {
             Job::new(reach, &args.cluster, JobKind::Show).run(job::say).await?;
         }
+        start_guard(known).await;
         return report(&managers, &args).await;
     }
     let admin_account = definition.admin_account_on(&server).clone();
@@ -178,22 +206,33 @@ async fn add(reach: &Reach, args: Args) -> Done {
         super::init::admit(reach, &new, &password(reach, &args, &new).await?, args.dry_run).await?;
         if args.dry_run {
             println!(
-                "would: create the accounts {} and {}, and add {}; nothing was changed",
-                new.admin_account, server.replication_account, server.name
+                "would: let the managers log in to {} and to its mysqld, as {}",
+                server.host, new.admin_account
             );
-            return Ok(0);
         }
     }
+    if !acker && !args.no_acker && !has_room {
+        println!(
+            "note: {} does not acknowledge commits, because each further acker can block a failover; pass --acker if it takes the place of an acker",
+            server.name
+        );
+    }
     let argument = job::argument(&Kind::Add {
-        server: Box::new(server),
+        server: Box::new(server.clone()),
         donor: args.donor.as_deref().map(Into::into),
         makes_account: args.create_account,
     })?;
     let job = Job::routine(reach, &args.cluster, &argument);
     if args.dry_run {
-        return job.show().await.map(|_| 0);
+        job.show().await?;
+        if is_guarded {
+            println!("would: start the guard on {}", server.host);
+        }
+        println!("nothing was changed");
+        return Ok(0);
     }
     job.run(job::say).await?;
+    start_guard(&server).await;
     println!(
         "note: add {} to your copy of the cluster file; conclave cluster show {} prints its entry",
         args.server, args.cluster
@@ -216,24 +255,10 @@ async fn remove(reach: &Reach, args: RemoveArgs) -> Done {
     Ok(0)
 }
 
-/// The password of the managers' account, from the local secrets or as the managers have stored it.
 async fn password(reach: &Reach, args: &Args, new: &Place) -> Result<SecretString, Failure> {
-    let usual =
-        Some(Path::new("/etc/conclave/secrets.toml")).filter(|it| std::fs::File::open(it).is_ok());
-    let secrets = Secrets::load(args.secrets.as_deref().or(usual)).map_err(Failure::usage)?;
-    // A manager without TLS has stored no password.
-    if let Ok(stored) = super::init::secrets(
-        reach,
-        SecretsRequest { cluster: args.cluster.clone(), ..Default::default() },
-    )
-    .await
-    {
-        secrets.stored().merge(stored.entries).map_err(Failure::refused)?;
-    }
-    let password = secrets.admin_password(new).ok_or_else(|| {
+    new_server::local_password(reach, args.secrets.as_deref(), new).await?.ok_or_else(|| {
         Failure::usage(format!("the password of the account {} is needed; pass the managers' secrets file with --secrets", new.admin_account))
-    })?;
-    Ok(password)
+    })
 }
 
 impl Args {
@@ -257,7 +282,6 @@ impl Args {
                 Promotion::Avoid => PromotionRule::Avoid,
                 Promotion::Never => PromotionRule::Never,
             },
-            acker: !self.no_acker,
             replication_account: account.clone(),
             ssh: primary.ssh.clone().map(|ssh| SshTarget { host: self.host.clone(), ..ssh }),
             may_lag: false,

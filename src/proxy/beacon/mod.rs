@@ -17,7 +17,7 @@ use tokio::{sync::watch, task::JoinSet, time::Instant};
 
 use self::verdict::{Down, Knowledge};
 use crate::{
-    follow::{Managers, keep_asking},
+    follow::{Managers, for_each, keep_asking},
     listen::{StartError, bind, listen},
     registry::lock,
     route::Port,
@@ -69,9 +69,10 @@ impl Beacon {
         }
         let shared = Arc::new(Shared { server: settings.server, known: Mutex::default() });
         let (managers, mut tasks) = (Arc::new(managers), JoinSet::new());
-        for manager in 0..managers.count() {
-            tasks.spawn(follow(shared.clone(), managers.clone(), manager));
-        }
+        let it = shared.clone();
+        tasks.spawn(async move {
+            for_each(&*managers, |manager| follow(it.clone(), managers.clone(), manager)).await
+        });
         tasks.spawn(place::watch(shared.clone(), settings.checks_address));
         for (port, address) in ports {
             tasks.spawn(serve::show(shared.clone(), port, address));
