@@ -37,7 +37,7 @@ pub fn value(host: &Host, sql: &str) -> String {
 /// Whether one page for operators shows the command and names all its flags.
 fn is_in_manual(command: &str) -> bool {
     let words: Vec<&str> = command.split(' ').collect();
-    let has_verb = ["cluster", "group", "tls", "server"].contains(&words[1]);
+    let has_verb = ["cluster", "group", "tls", "server", "host"].contains(&words[1]);
     let verb = words[..2 + usize::from(has_verb)].join(" ");
     let flags = || {
         words
@@ -300,7 +300,7 @@ impl Site {
 
     pub fn add_server(&self, host: &Host) {
         let add = format!(
-            "conclave server add app1 {0} --host {0} --rack {0} --create-account",
+            "conclave server add app1 {0} --host {0} --rack {0} --create-account --acker",
             host.name()
         );
         if self.product == Product::Mysql {

@@ -25,40 +25,21 @@ fn lose(hosts: &Hosts, host: &Host) {
     });
 }
 
-/// After a backup of the group and the loss, the host is installed anew under its old name, with its manager and its witness.
+/// After the loss, the host is installed anew under its old name. One command gives it its server, its manager and its witness.
 pub fn replace(hosts: &Hosts, host: &Host, loss: impl FnOnce()) {
-    let (name, manager_id) = (host.name(), hosts.manager_id(host));
-    let backup = format!("conclave-{}.backup", now_us());
-    hosts.conclave(&format!("group backup {backup}"));
     loss();
-    // A cluster's only replica cannot be removed, so it stays a member and is refilled.
-    let is_removed = hosts.servers.len() > 2;
-    if is_removed {
-        let said = hosts.conclave(&format!("server remove app1 {name} --anyway --yes"));
-        let locked = said.split_once(" stays locked").and_then(|it| it.0.rsplit(' ').next());
-        locked.inspect(|it| {
-            drop(hosts.sql(&hosts.primary(), &format!("ALTER USER {it} ACCOUNT UNLOCK")))
-        });
-    }
     hosts.power_off(host);
     host.power_on(false).unwrap();
     assert!(host.run("rm", &["-rf", "/srv/root"], b"").unwrap().status.success());
     hosts.boot(host);
     hosts.install(host);
     // The lost server may have left transactions behind, so its `server_id` is retired.
-    if is_removed && hosts.dialect(false, true) {
+    if hosts.dialect(false, true) {
         let id = now_us() / 1_000_000 % 1_000_000 + 100;
         let edit = format!(
             "sed -i 's/^server_id = .*/server_id = {id}/' /etc/mysql/mariadb.conf.d/60-site.cnf"
         );
         on(host, &format!("{edit}; systemctl restart mariadb"));
     }
-    hosts.conclave(&format!("group restore {backup} --only {manager_id} --yes"));
-    let script = match is_removed {
-        true => format!(
-            "conclave server add app1 {name} --host {name} --rack {name} --create-account --yes"
-        ),
-        false => format!("set -- {name}\n{}", include_str!("refill.sh")),
-    };
-    on(&hosts.primary(), &script);
+    hosts.conclave(&format!("host replace {} --yes", host.name()));
 }
