@@ -1,20 +1,13 @@
 //! Judges a year by the servers' own answers and by an application that writes throughout.
 
-use std::{
-    collections::BTreeSet,
-    ops::Range,
-    panic::resume_unwind,
-    sync::atomic::{AtomicBool, Ordering},
-    thread,
-    time::Duration,
-};
+use std::{collections::BTreeSet, panic::resume_unwind, thread, time::Duration};
 
 use conclave_lab::{APP_USER, Host, double, now_us};
 
 use super::{
     application::{Application, ROWS, contradicted},
     calendar::{Entry, Kind},
-    dba::{Dba, is_protected},
+    dba::Dba,
     hosts::{Hosts, on, wait},
     outside,
     report::{Week, within},
@@ -36,23 +29,6 @@ pub struct Judge<'a> {
     application: Application,
     /// The most of each resource that a manager has had at the end of each week.
     usage: Vec<[u64; 3]>,
-}
-
-/// The spans in which status does not say "protected".
-pub fn watch(hosts: &Hosts, is_over: &AtomicBool) -> Vec<Range<u64>> {
-    let mut spans: Vec<Range<u64>> = Vec::new();
-    let mut before = now_us();
-    while !is_over.load(Ordering::Relaxed) {
-        thread::sleep(Duration::from_millis(500));
-        let (is_protected, now) = (is_protected(&hosts.cluster()), now_us());
-        match spans.last_mut() {
-            _ if is_protected => {}
-            Some(last) if last.end == before => last.end = now,
-            _ => spans.push(before..now),
-        }
-        before = now;
-    }
-    spans
 }
 
 impl<'a> Judge<'a> {

@@ -15,6 +15,8 @@ mod mishaps;
 mod outside;
 mod report;
 mod script;
+mod watch;
+mod words;
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -62,8 +64,9 @@ fn play(shape: Shape, load: Load, calendar: Vec<Entry>, quiet_hours: &[u64], ori
     println!("{title}");
     let (mut judge, mut weeks, is_over) =
         (Judge::new(&hosts, Dba::chosen()), Vec::new(), AtomicBool::new(false));
-    let unprotected = thread::scope(|scope| {
-        let (watch, ends) = (scope.spawn(|| judge::watch(&hosts, &is_over)), Ends(&is_over));
+    let protected = hosts.cluster();
+    let record = thread::scope(|scope| {
+        let (watch, ends) = (scope.spawn(|| watch::watch(&hosts, &is_over)), Ends(&is_over));
         let mut quiet = quiet_hours.iter().cycle().map(|it| Duration::from_secs(it * 3600));
         for (number, entry) in (1..).zip(calendar) {
             println!("week {number}: {}", entry.name);
@@ -74,11 +77,28 @@ fn play(shape: Shape, load: Load, calendar: Vec<Entry>, quiet_hours: &[u64], ori
         drop(ends);
         watch.join().unwrap()
     });
+    let false_words = words::false_words(&record, &weeks);
+    println!("{} samples of status\n{}", record.status.len(), false_words.join("\n"));
+    assert_eq!(words::missed_plants(&record, &weeks, &protected), [""; 0]);
+    let unprotected = record.unprotected();
     let report = Report { title, weeks, unprotected, acknowledged: judge.end_year() };
     report.write();
     let beyond = report.weeks.iter().filter(|it| !it.keeps_its_bound());
     let beyond: Vec<_> = beyond.map(|it| format!("{}: {}", it.entry.name, it.summary())).collect();
-    assert_eq!(beyond, [""; 0]);
+    assert_eq!([beyond, false_words].concat(), [""; 0]);
+}
+
+#[test]
+fn status_is_true_in_each_sample_of_a_bad_night() {
+    let events = [
+        "crash of the primary",
+        "power cut of a replica",
+        "power cut of the primary",
+        "partition of the primary",
+        "crash of the leader",
+        "lost host of a replica",
+    ];
+    play(Shape::ThreeServers, Load::LIGHT, events.map(Entry::named).into(), &[], "a bad night");
 }
 
 #[test]
