@@ -45,7 +45,7 @@ pub struct Record {
 
 fn look(host: &Host, desk: &Host) -> Look {
     let script = format!(
-        "! timeout 0.5 bash -c ': </dev/tcp/{}/9' 2>&1 | grep -q refused || echo link: Yes
+        "[[ $(timeout 0.5 bash -c ': </dev/tcp/{}/9' 2>&1) != *refused* ]] || echo link: Yes
         ! pgrep -f '^/usr/bin/conclave manager' >/dev/null || echo manager: Yes
         ! pgrep -x 'mysqld|mariadbd' >/dev/null || echo mysqld: Yes
         timeout 1 mysql -Ee \"SELECT IF(CONCAT(@@read_only) IN ('0', 'OFF'), 'Yes', 'No') AS writable; SHOW REPLICA STATUS\" || true",
