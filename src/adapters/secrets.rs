@@ -458,12 +458,18 @@ impl Secrets {
         &self.first_ssh
     }
 
-    /// The SSH settings of the last successful reading.
+    /// The SSH settings of the last successful reading, with the stored keys. The key of the last rotation comes first.
     pub fn current_ssh(&self) -> Arc<SshSecrets> {
         let mut ssh = self.content().ssh.clone();
-        let stored = self.stored.ssh_keys();
-        if !stored.is_empty() {
-            Arc::make_mut(&mut ssh).more_key_files.extend(stored);
+        let [rotated, others] = self.stored.ssh_keys();
+        if !others.is_empty() {
+            Arc::make_mut(&mut ssh).more_key_files.extend(others);
+        }
+        if !rotated.is_empty() {
+            let SshSecrets { key_file, more_key_files, .. } = Arc::make_mut(&mut ssh);
+            let mut all =
+                rotated.into_iter().chain(key_file.take()).chain(std::mem::take(more_key_files));
+            (*key_file, *more_key_files) = (all.next(), all.collect());
         }
         ssh
     }

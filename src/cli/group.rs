@@ -122,6 +122,7 @@ over."
     Rebuild(rebuild::Args),
     Backup(super::fleet::backup::BackupArgs),
     Restore(super::fleet::backup::RestoreArgs),
+    RotateSshKey(super::fleet::ssh_key::Args),
 }
 
 pub(super) async fn run(reach: &Reach, command: Command) -> Done {
@@ -134,6 +135,9 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
         Command::Backup(args) => return super::fleet::backup::back_up(reach, args).await,
         Command::Restore(args) => {
             return Box::pin(super::fleet::backup::restore(reach, args)).await;
+        }
+        Command::RotateSshKey(args) => {
+            return Box::pin(super::fleet::ssh_key::run(reach, args)).await;
         }
         Command::Add { members } => GroupChangeRequest { added: all(members), ..nothing },
         Command::Remove { ids } => GroupChangeRequest { removed: ids, ..nothing },

@@ -20,6 +20,8 @@ use crate::contain::Unpoisoned;
 pub(crate) const FOLDER: &str = "secrets";
 pub(crate) const INDEX: &str = "index.json";
 
+const ROTATED: &str = "/ssh_key/rotated-";
+
 /// The kinds of entries.
 #[derive(Clone, Copy)]
 pub(crate) enum Name<'a> {
@@ -29,6 +31,8 @@ pub(crate) enum Name<'a> {
     NextPassword(&'a str),
     /// A private key. It belongs to the group, because later clusters use it too.
     SshKey(&'a str),
+    /// The private half of this public key, which a rotation has made.
+    RotatedSshKey(&'a str),
     KnownHosts,
     /// The host keys of a server that was added later.
     HostKeys(&'a str),
@@ -44,6 +48,7 @@ impl Name<'_> {
             Self::Password(account) => format!("{cluster}/mysql/{account}"),
             Self::NextPassword(account) => format!("{cluster}/next_password/{account}"),
             Self::SshKey(text) => format!("/ssh_key/{}", digest(text)),
+            Self::RotatedSshKey(public) => format!("{ROTATED}{}", digest(public)),
             Self::KnownHosts => format!("{cluster}/known_hosts"),
             Self::HostKeys(server) => format!("{cluster}/known_hosts/{server}"),
             Self::SslMode => format!("{cluster}/ssl_mode"),
@@ -139,8 +144,12 @@ impl Stored {
             .collect()
     }
 
-    pub(crate) fn ssh_keys(&self) -> Vec<PathBuf> {
-        self.keys_of("ssh_key").iter().filter_map(|key| self.file(key)).collect()
+    /// The files of the rotations' keys, the newest first, and those of the other keys.
+    pub(crate) fn ssh_keys(&self) -> [Vec<PathBuf>; 2] {
+        let (mut rotated, others): (Vec<_>, Vec<_>) =
+            self.keys_of("ssh_key").into_iter().partition(|key| key.starts_with(ROTATED));
+        rotated.sort_by_cached_key(|key| std::cmp::Reverse(self.entry(key).map(|it| it.version)));
+        [rotated, others].map(|keys| keys.iter().filter_map(|key| self.file(key)).collect())
     }
 
     pub(crate) fn known_hosts(&self) -> String {
@@ -225,6 +234,24 @@ mod tests {
         assert_eq!(fs::read_to_string(&file).unwrap(), "second");
         again.merge(entries(&key, again.next(&key, None, 1))).unwrap();
         assert!(!file.exists() && again.file(&key).is_none());
+    }
+
+    #[test]
+    fn newest_rotated_key_comes_first_and_the_configured_one_last() {
+        let dir = tempfile::tempdir().unwrap();
+        let secrets = Secrets::of_text(&"[ssh]\nkey_file = '/own'".into()).unwrap();
+        let stored = secrets.stored();
+        stored.open(dir.path()).unwrap();
+        let [old, new] = ["old", "new"].map(|it| Name::RotatedSshKey(it).key(&"".into()));
+        let offered = |key: &str, value: Option<&str>, wall_ms| {
+            stored.merge(entries(key, stored.next(key, value.map(Into::into), wall_ms))).unwrap();
+            let ssh = secrets.current_ssh();
+            let files = ssh.key_file.iter().chain(&ssh.more_key_files);
+            Vec::from_iter(files.map(|it| fs::read_to_string(it).unwrap_or("own".into())))
+        };
+        assert_eq!(offered(&old, Some("old"), 1), ["old", "own"]);
+        assert_eq!(offered(&new, Some("new"), 2), ["new", "old", "own"]);
+        assert_eq!(offered(&new, None, 3), ["old", "own"]);
     }
 
     #[test]

@@ -153,6 +153,11 @@ impl Pack {
         }
     }
 
+    /// The files outside the manager's data directory.
+    pub fn own_files(&self) -> impl Iterator<Item = &File> {
+        self.files.iter().filter(|it| !it.path.starts_with(&self.data_dir))
+    }
+
     pub fn file(&self, path: &Path) -> Option<&File> {
         self.files.iter().find(|it| it.path == path)
     }

@@ -7,6 +7,7 @@ pub(super) mod files;
 pub(super) mod host;
 mod moving;
 pub(super) mod new_server;
+pub(super) mod ssh_key;
 pub(super) mod uninstall;
 
 use std::{path::PathBuf, process::Command};

@@ -105,9 +105,16 @@ fn init_folders<'a>(
         let folder = PathBuf::from(format!("conclave-{name}"));
         let theirs = fs::read(folder.join("tls/ca.pem")).ok();
         theirs.filter(|it| Some(it) == ours.as_ref())?;
-        let named =
-            [&format!("{name}.toml"), "client.toml", "admin.toml", "id_ed25519", "id_ed25519.pub"]
-                .map(|it| folder.join(it));
+        let named = [
+            &format!("{name}.toml"),
+            "client.toml",
+            "admin.toml",
+            "id_ed25519",
+            "id_ed25519.pub",
+            "id_ecdsa",
+            "id_ecdsa.pub",
+        ]
+        .map(|it| folder.join(it));
         let mut all = files::walk(&folder);
         all.retain(|it| {
             named.contains(it)

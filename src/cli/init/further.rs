@@ -123,10 +123,12 @@ pub(super) async fn admit_managers(
     let theirs = secrets(reach, spread.clone()).await?.public_keys;
     // Each further key would be one more try at every login.
     let shared: Option<Vec<&String>> = theirs.iter().map(|keys| keys.first()).collect();
-    let shared = shared.filter(|_| ssh.new_ssh_key);
+    let shared = shared.filter(|keys| {
+        ssh.new_ssh_key && keys.iter().all(|key| hosts.iter().all(|it| it.accepts(key)))
+    });
     let key = match shared {
         Some(_) => None,
-        None => ssh.key(dir, name.as_str()).map_err(Failure::refused)?,
+        None => ssh.key(dir, name.as_str(), hosts).map_err(Failure::refused)?,
     };
     entries.extend(key.iter().map(|it| entry(name, Name::SshKey(&it.private), it.private.clone())));
     entries.extend([entry(

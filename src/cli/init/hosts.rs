@@ -2,6 +2,7 @@
 //! their known hosts, and it asks about an unknown host key.
 
 use std::{
+    collections::BTreeSet,
     io::Write,
     net::{IpAddr, Ipv4Addr},
     path::{Path, PathBuf},
@@ -23,13 +24,14 @@ use crate::{
 /// name may be a container runtime or a login session, which a fence must not stop.
 const PROBE: Script = script!("probe_host.sh");
 
-/// Adds `$key` to the login's authorized keys. The first echo ends a last line that has no line end.
+const KEY_TYPES: Script = script!("key_types.sh");
 const AUTHORIZE: Script = script!("authorize_key.sh");
+const WITHDRAW: Script = script!("withdraw_keys.sh");
 
 /// The user's choices for SSH.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "SSH to the database hosts")]
-pub(super) struct Ssh {
+pub(in crate::cli) struct Ssh {
     /// Add the managers' key to authorized_keys on each host, with your own SSH login; a new group gets a new key
     #[arg(long, conflicts_with_all = ["ssh_key", "no_ssh"])]
     pub new_ssh_key: bool,
@@ -45,11 +47,14 @@ pub(super) struct Ssh {
     /// The file with the hosts' keys [default: the files that your ssh reads]
     #[arg(long, value_name = "FILE")]
     pub known_hosts: Option<PathBuf>,
+    /// `None`: the port of the user's SSH configuration.
+    #[arg(skip)]
+    pub port: Option<u16>,
 }
 
 /// One database host.
 #[derive(Clone, Debug)]
-pub(super) struct Host {
+pub(in crate::cli) struct Host {
     /// Its name on the command line of `ssh`.
     name: String,
     pub target: SshTarget,
@@ -57,12 +62,14 @@ pub(super) struct Host {
     pub keys: String,
     /// The systemd unit of its mysqld.
     pub unit: Option<String>,
+    /// Its sshd takes no Ed25519 key, as under a FIPS policy.
+    refuses_ed25519: bool,
     /// Its interfaces, each with a network.
     networks: Vec<(String, Cidr)>,
 }
 
 /// The managers' key.
-pub(super) struct Key {
+pub(in crate::cli) struct Key {
     pub private: String,
     /// `None` for a key that the hosts accept already.
     pub public: Option<String>,
@@ -123,9 +130,8 @@ impl Ssh {
                 user = self.user()
             ))
         };
-        let shell = if self.user() == "root" { "sh" } else { "sudo -n sh" };
-        let script = format!("pid_file={}{PROBE}", quote(pid_file));
-        let printed = run(self.ssh().args(["--", name, shell]), &script).map_err(failed)?;
+        let script = format!("pid_file={}{KEY_TYPES}{PROBE}", quote(pid_file));
+        let printed = self.script_as_root(name, &script).map_err(failed)?;
         let settings = run(self.ssh().args(["-G", "--", name]), "").map_err(failed)?;
         let setting = |key| values(&settings, key).next();
         let target = SshTarget {
@@ -152,34 +158,88 @@ impl Ssh {
             target,
             keys,
             unit: values(&printed, "unit").next().map(Into::into),
+            refuses_ed25519: values(&printed, "refuses").next().is_some(),
             networks: values(&printed, "network").filter_map(network).collect(),
         })
     }
 
-    /// Reads the chosen key, or makes a new one in `dir`.
-    pub fn key(&self, dir: &Path, cluster: &str) -> Result<Option<Key>, String> {
+    /// The user's login to a host of the configuration, and its name for `ssh`. The user's SSH configuration may know it as `alias`.
+    pub fn reaching(target: &SshTarget, alias: &str) -> (Self, String) {
+        let ssh_user = Some(target.user.clone()).filter(|it| !it.is_empty());
+        let port = Some(target.port).filter(|it| *it != 22);
+        let ssh = Self { ssh_user, port, ..Self::default() };
+        let settings = run(ssh.ssh().args(["-G", "--", alias]), "").unwrap_or_default();
+        let is_it = values(&settings, "hostname").any(|it| it == target.host);
+        (ssh, if is_it { alias } else { target.host.as_str() }.into())
+    }
+
+    pub fn refuses_ed25519(&self, name: &str) -> Result<bool, String> {
+        let printed = self.script_as_root(name, &KEY_TYPES.to_string())?;
+        Ok(values(&printed, "refuses").next().is_some())
+    }
+
+    fn script_as_root(&self, name: &str, script: &str) -> Result<String, String> {
+        let shell = if self.user() == "root" { "sh" } else { "sudo -n sh" };
+        run(self.ssh().args(["--", name, shell]), script)
+    }
+
+    /// Reads the chosen key, or makes one in `dir` that these hosts accept.
+    pub fn key(&self, dir: &Path, cluster: &str, hosts: &[Host]) -> Result<Option<Key>, String> {
         if !self.new_ssh_key {
             let private = self.ssh_key.as_deref().map(read).transpose()?;
             return Ok(private.map(|private| Key { private, public: None }));
         }
-        let (file, comment) = (dir.join("id_ed25519"), format!("conclave-{cluster}"));
-        let mut keygen = Command::new("ssh-keygen");
-        run(keygen.args(["-q", "-t", "ed25519", "-N", "", "-C", &comment, "-f"]).arg(&file), "")?;
-        Ok(Some(Key { private: read(&file)?, public: Some(read(&file.with_extension("pub"))?) }))
+        let needs_ecdsa = hosts.iter().any(|it| it.refuses_ed25519);
+        let (private, public) = generate(dir, &format!("conclave-{cluster}"), needs_ecdsa)?;
+        Ok(Some(Key { private, public: Some(public) }))
     }
 
     /// Adds a new key to the authorized keys of each host.
     pub fn authorize(&self, hosts: &[Host], public: &str) -> Result<(), String> {
-        let script = format!("key={}{AUTHORIZE}", quote(public.trim()));
+        if let Some(host) = hosts.iter().find(|it| !it.accepts(public)) {
+            return Err(format!(
+                "{} refuses the managers' Ed25519 key, as under a FIPS policy. Run conclave group rotate-ssh-key --ecdsa first",
+                host.name
+            ));
+        }
         for (at, host) in hosts.iter().enumerate() {
-            run(self.ssh().args(["--", &host.name, "sh"]), &script).map_err(|why| {
+            self.authorize_on(&host.name, public, &BTreeSet::new()).map_err(|why| {
                 let done =
                     hosts[..at].iter().map(|it| format!(" The unused key stays on {}.", it.name));
-                let done: String = done.collect();
-                format!("cannot add the new key to authorized_keys on {}: {why}.{done}", host.name)
+                format!("{why}.{}", done.collect::<String>())
             })?;
         }
         Ok(())
+    }
+
+    /// The new line gets the options of a `former` key's line.
+    pub fn authorize_on(
+        &self,
+        name: &str,
+        public: &str,
+        former: &BTreeSet<String>,
+    ) -> Result<(), String> {
+        run(self.ssh().args(["--", name, "sh"]), &authorize_script(public, former))
+            .map(drop)
+            .map_err(|why| format!("cannot add the new key to authorized_keys on {name}: {why}"))
+    }
+
+    /// Removes Conclave's lines with these keys, if the line `kept` is there or empty. Returns the script's output.
+    pub fn withdraw(
+        &self,
+        name: &str,
+        keys: &BTreeSet<String>,
+        kept: &str,
+    ) -> Result<String, String> {
+        run(self.ssh().args(["--", name, "sh"]), &withdraw_script(keys, kept))
+    }
+
+    /// The sentence for the change that --new-ssh-key has made on these hosts.
+    pub fn change(&self, hosts: &[Host]) -> Option<String> {
+        let names = Vec::from_iter(hosts.iter().map(|it| it.name.as_str())).join(", ");
+        (self.new_ssh_key && !hosts.is_empty()).then(|| {
+            format!("Added the managers' key to ~{}/.ssh/authorized_keys on {names}.", self.user())
+        })
     }
 
     /// Runs statements with the host's own client program, as root. Returns the rows.
@@ -233,11 +293,49 @@ impl Ssh {
         if let Some(file) = &self.ssh_key {
             ssh.args(["-o", "IdentitiesOnly=yes", "-i"]).arg(file);
         }
+        if let Some(port) = self.port {
+            ssh.arg("-p").arg(port.to_string());
+        }
         if let Some(file) = &self.known_hosts {
             ssh.arg("-o").arg(format!("UserKnownHostsFile=\"{}\"", file.display()));
         }
         ssh
     }
+}
+
+/// Makes a key in `dir`, and returns the texts of its private and its public file. Every FIPS policy accepts ECDSA with 384 bits,
+/// and under such a policy `ssh-keygen` makes no Ed25519 key.
+pub(in crate::cli) fn generate(
+    dir: &Path,
+    comment: &str,
+    needs_ecdsa: bool,
+) -> Result<(String, String), String> {
+    let make = |kind: &str, more: &[&str]| {
+        let (file, mut keygen) = (dir.join(format!("id_{kind}")), Command::new("ssh-keygen"));
+        run(
+            keygen
+                .args(["-q", "-t", kind, "-N", "", "-C", comment])
+                .args(more)
+                .arg("-f")
+                .arg(&file),
+            "",
+        )?;
+        Ok::<_, String>((read(&file)?, read(&file.with_extension("pub"))?))
+    };
+    let ecdsa = || make("ecdsa", &["-b", "384"]);
+    if needs_ecdsa { ecdsa() } else { make("ed25519", &[]).or_else(|_| ecdsa()) }
+}
+
+fn authorize_script(public: &str, former: &BTreeSet<String>) -> String {
+    format!("key={}\n{}{AUTHORIZE}", quote(public.trim()), assign_former(former))
+}
+
+fn withdraw_script(keys: &BTreeSet<String>, kept: &str) -> String {
+    format!("kept={}\n{}{WITHDRAW}", quote(kept), assign_former(keys))
+}
+
+fn assign_former(keys: &BTreeSet<String>) -> String {
+    format!("former={}", quote(&Vec::from_iter(keys.iter().cloned()).join("\n")))
 }
 
 /// The first host's interface in the VIP's network, if every host has one. Its name may differ from host to host.
@@ -250,6 +348,11 @@ pub(super) fn interface_of(hosts: &[Host], vip: Ipv4Addr) -> Option<String> {
 }
 
 impl Host {
+    /// Whether its sshd takes the type of this public key.
+    pub fn accepts(&self, public: &str) -> bool {
+        !(self.refuses_ed25519 && public.starts_with("ssh-ed25519 "))
+    }
+
     /// Whether the host has this address beside an earlier one in whose network it lies, as it has a VIP.
     pub fn has_as_second(&self, address: IpAddr) -> bool {
         let at = self.networks.iter().position(|(_, it)| address == it.ip);
@@ -305,4 +408,50 @@ pub(in crate::cli) fn run(command: &mut Command, input: &str) -> Result<String, 
         [.., last] => last.to_owned(),
     };
     Err(text.replace(char::is_control, " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn new_key_keeps_the_options_and_only_conclaves_lines_go() {
+        let home = tempfile::tempdir().unwrap();
+        let file = home.path().join(".ssh/authorized_keys");
+        let sh = |script: String| run(Command::new("sh").env("HOME", home.path()), &script);
+        let own = "from=\"10.0.0.*\",no-pty";
+        let people = "# ssh-ed25519 OLD conclave-app1\nssh-rsa SHARED ann@desk\nssh-rsa OTHER conclave-app9\n";
+        fs::create_dir(home.path().join(".ssh")).unwrap();
+        let before =
+            format!("{people}{own} ssh-ed25519 OLD conclave-app2\nssh-ed25519 STRAY conclave-app1");
+        fs::write(&file, &before).unwrap();
+        let former = BTreeSet::from(["ssh-ed25519 OLD".into(), "ssh-rsa SHARED".into()]);
+        let new = "ssh-ed25519 NEW conclave-app1";
+
+        assert!(sh(withdraw_script(&former, new)).is_err(), "the new key is not there yet");
+        assert_eq!(fs::read_to_string(&file).unwrap(), before);
+        for _ in 0..2 {
+            sh(authorize_script(new, &former)).unwrap();
+        }
+        assert_eq!(sh(withdraw_script(&former, new)).unwrap(), "foreign\nremoved\nremoved\n");
+        assert_eq!(fs::read_to_string(&file).unwrap(), format!("{people}{own} {new}\n"));
+    }
+
+    #[test]
+    fn host_that_refuses_ed25519_gets_an_ecdsa_key() {
+        for (types, is_refused) in [
+            ("ssh-ed25519,rsa-sha2-512", false),
+            ("ecdsa-sha2-nistp384,sk-ssh-ed25519@openssh.com", true),
+        ] {
+            let script = format!("sshd() {{ echo pubkeyacceptedalgorithms {types}; }}{KEY_TYPES}");
+            assert_eq!(
+                run(&mut Command::new("sh"), &script).unwrap().contains("refuses"),
+                is_refused
+            );
+        }
+        let dir = tempfile::tempdir().unwrap();
+        assert!(generate(dir.path(), "c", true).unwrap().1.starts_with("ecdsa-sha2-nistp384 "));
+    }
 }

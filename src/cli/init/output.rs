@@ -92,7 +92,7 @@ impl Plan<'_> {
             )?;
         }
 
-        let key = self.ssh.key(dir, cluster)?;
+        let key = self.ssh.key(dir, cluster, self.hosts)?;
         let known_hosts: String = self.hosts.iter().map(|host| host.keys.as_str()).collect();
         let ssh = key.as_ref().map(|key| SshFiles { key: key.private.clone(), known_hosts });
         let client = self.ssl.ssl_cert.as_deref().zip(self.ssl.ssl_key.as_deref());

@@ -14,7 +14,7 @@ const CALLS: &str = "switchover app1; switchover app1 --rolling; failover app1; 
     cluster end-interval app1; cluster remove app1; cluster remove app1 --purge; server add app1 db4 --host 127.0.0.1 --rack r;
     server accept app1 db2; server remove app1 db2 --anyway; group init --members 9=127.0.0.1:1,r; group add 9=127.0.0.1:1,r;
     group remove 3; group replace 3 9=127.0.0.1:1,r; group move 3=127.0.0.1:1,r; group export @/export;
-    group rebuild @/export --members 9=127.0.0.1:1,r; group backup @/backup; group restore @/backup;
+    group rebuild @/export --members 9=127.0.0.1:1,r; group backup @/backup; group restore @/backup; group rotate-ssh-key;
     tls init --dir @/tls --manager m1=127.0.0.1; tls add --dir @ --proxy app1; tls renew admin; tls replace-ca --dir @; tls revoke @/pem;
     token create t --role admin; token renew t; token revoke t; node save-binary-logs --command test;
     node apply-diff-relay-logs --command test; node purge-relay-logs; install-mha-names @/names; man-pages @/pages";

@@ -15,6 +15,7 @@ use super::stand::{self, SOON};
 
 mod ansible;
 mod beacon;
+mod changes;
 mod copies;
 mod life;
 mod lost_site;
