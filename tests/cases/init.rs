@@ -122,7 +122,6 @@ fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
         "",
         "hunter2",
         REPL_PASSWORD,
-        "yes",
     ];
     let args = [&["-c", DIALOGUE, "sh", crate::program()], &answers[..]].concat();
     let output = client.run_within(SOON, "sh", &args, b"").unwrap();
@@ -133,12 +132,48 @@ fn init_finds_the_servers_refuses_wrong_input_and_asks_on_a_terminal() {
     let definition =
         conclave::config::cluster::load(&client.srv().join("conclave-shop/shop.toml")).unwrap();
     assert_eq!(definition.mode.as_str(), "quorum");
-    assert!(definition.policy.heal && definition.policy.end_interval_when_healed);
+    assert!(!definition.policy.heal && !screen.contains("--heal"), "healing needs SSH");
 
+    creates_its_account_without_ssh(&lab, &client);
     chooses_the_strongest_ssl_mode(&lab, &client);
     db1.sql("REVOKE RELOAD ON *.* FROM conclave").unwrap();
     let output = init(&client, "db1 --check --password-file admin");
     assert!(output.status.success() && format!("{output:?}").contains("RELOAD"), "{output:?}");
+    assert!(!format!("{output:?}").contains("usable_server"), "{output:?}");
+}
+
+fn creates_its_account_without_ssh(lab: &Lab, client: &Host) {
+    let (db1, db2) = (lab.host("db1").unwrap(), lab.host("db2").unwrap());
+    db1.sql(
+        "CREATE USER dba IDENTIFIED BY 'hunter2', weak IDENTIFIED BY 'hunter2'; GRANT ALL ON *.* TO dba WITH GRANT OPTION;
+         GRANT CREATE USER, SELECT ON *.* TO weak",
+    )
+    .unwrap();
+    let unlogged = "SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0";
+    db2.sql(&format!("{unlogged}; CREATE USER ''@localhost; SET GLOBAL super_read_only = ON"))
+        .unwrap();
+    let flags = "db1 --name boxes --managers db1,db2,db3 --mode quorum --no-ssh --user boxes --create-account \
+                 --replication-password-file repl";
+    for (more, code) in [
+        ("--admin-user dba", 2),
+        ("--admin-user dba --admin-password-file repl", 1),
+        ("--admin-user weak --admin-password-file wrong", 1),
+    ] {
+        let output = init(client, &format!("{flags} {more}"));
+        assert_eq!(output.status.code(), Some(code), "{more}: {output:?}");
+        assert!(db1.sql("SHOW GRANTS FOR boxes").is_err(), "{more}");
+    }
+
+    let found = findings(client, &format!("{flags} --admin-user dba --admin-password-file wrong"));
+    assert!(
+        found["changes"].to_string().contains("Created the MySQL account 'boxes'@'%' on db1"),
+        "{found}"
+    );
+    assert_eq!(column(&found["servers"], "address"), json!(["db1:3306", "db2:3306", "db3:3306"]));
+    assert_eq!(column(&found["hiding_accounts"], "server"), json!(["db2"]));
+    db2.sql(found["hiding_accounts"][0]["statements"].as_str().unwrap()).unwrap();
+    let found = findings(client, "db1 --check --user boxes --password-file boxes.password");
+    assert_eq!(found["hiding_accounts"], Value::Null);
 }
 
 fn chooses_the_strongest_ssl_mode(lab: &Lab, client: &Host) {

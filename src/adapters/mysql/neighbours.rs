@@ -38,6 +38,21 @@ pub struct Registration {
 }
 
 impl MysqlPort {
+    /// Runs statements in one session, and returns their rows as `mysql --batch --skip-column-names` prints them.
+    pub(crate) async fn lines(
+        &self,
+        place: &Place,
+        sql: &str,
+        deadline: Mono,
+    ) -> Result<String, PortError> {
+        let line = |row: Named<'_>| {
+            let value =
+                |at: usize| row.0.get_opt::<String, _>(at).and_then(Result::ok).unwrap_or_default();
+            Ok(Vec::from_iter((0..row.0.len()).map(value)).join("\t") + "\n")
+        };
+        Ok(self.rows(place, sql, line, deadline).await?.concat())
+    }
+
     /// Asks a server for its host name and its replicas.
     ///
     /// # Errors

@@ -10,6 +10,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use super::{
     address::Address,
+    administrator::Administrator,
     ask,
     hosts::Ssh,
     login::{Login, deadline},
@@ -17,7 +18,7 @@ use super::{
 };
 use crate::{
     adapters::{
-        mysql::{PasswordFault, privilege::Purpose},
+        mysql::{PasswordFault, privilege::Purpose, quote},
         secrets::Secrets,
     },
     cli::Failure,
@@ -30,7 +31,14 @@ pub(super) type Passwords = BTreeMap<String, SecretString>;
 /// How often a wrong password is asked for again on a terminal.
 const TRIES: usize = 3;
 
-/// A server, as its host's own client program sees it.
+/// Each release knows at least one of them.
+const CHANNELS: [&str; 2] = ["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"];
+
+fn has_rows(answer: Result<String, String>) -> bool {
+    answer.is_ok_and(|rows| !rows.trim().is_empty())
+}
+
+/// A server, as an administrator sees it.
 pub(super) struct Found {
     version: (u16, u16, u16),
     pub is_read_only: bool,
@@ -43,12 +51,38 @@ pub(super) struct Found {
 
 impl Found {
     pub fn on(ssh: &Ssh, server: &Address, user: &str) -> Result<Self, String> {
-        let ask = format!(
+        let sql = |statement: &str| ssh.sql(&server.host, statement);
+        let rows = sql(&Self::query(user))?;
+        let has_source = CHANNELS.into_iter().any(|it| has_rows(sql(it)));
+        Self::read(&rows, Some(server.port), has_source)
+    }
+
+    async fn by(
+        administrator: &Administrator,
+        server: &Address,
+        user: &str,
+    ) -> Result<Self, String> {
+        if let Administrator::Ssh(ssh) = administrator {
+            return Self::on(ssh, server, user);
+        }
+        let rows = administrator.sql(server, &Self::query(user)).await?;
+        let mut has_source = false;
+        for statement in CHANNELS {
+            has_source |= has_rows(administrator.sql(server, statement).await);
+        }
+        Self::read(&rows, None, has_source)
+    }
+
+    fn query(user: &str) -> String {
+        format!(
             "SELECT @@version, @@port, @@read_only NOT IN ('0', 'OFF'), @@pid_file, (SELECT COUNT(*) FROM mysql.user WHERE User = {}), (SELECT COUNT(*) \
              FROM information_schema.SCHEMATA WHERE SCHEMA_NAME NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema'))",
-            crate::adapters::mysql::quote(user)
-        );
-        let rows = ssh.sql(&server.host, &ask)?;
+            quote(user)
+        )
+    }
+
+    /// `wanted_port` is that of a server that the host's own client program is to reach.
+    fn read(rows: &str, wanted_port: Option<u16>, has_source: bool) -> Result<Self, String> {
         let [version, port, read_only, pid_file, accounts, schemas] =
             rows.lines().next_back().unwrap_or_default().split('\t').collect::<Vec<_>>()[..]
         else {
@@ -59,35 +93,17 @@ impl Found {
         else {
             return Err(format!("its version {version} is unknown"));
         };
-        if port != server.port.to_string() {
+        if wanted_port.is_some_and(|it| it.to_string() != port) {
             return Err(format!("the command mysql reaches another server, on port {port}"));
         }
-        let has_rows = |it| {
-            ssh.sql(&server.host, &format!("SHOW {it} STATUS"))
-                .is_ok_and(|rows| !rows.trim().is_empty())
-        };
         Ok(Self {
             version: (major, minor, patch),
             is_read_only: read_only != "0",
-            has_source: ["REPLICA", "SLAVE"].into_iter().any(has_rows),
+            has_source,
             has_account: accounts != "0",
             has_schemas: schemas != "0",
             pid_file: pid_file.into(),
         })
-    }
-
-    /// Gives each entry of the managers' account every privilege.
-    pub fn grant_all(&self, ssh: &Ssh, host: &str, user: &str) -> Result<(), String> {
-        let entries = ssh.sql(
-            host,
-            &format!(
-                "SELECT Host FROM mysql.user WHERE User = {}",
-                crate::adapters::mysql::quote(user)
-            ),
-        )?;
-        let grants =
-            entries.lines().map(|it| crate::adapters::mysql::grant_all(self.version, (user, it)));
-        ssh.sql(host, &grants.collect::<String>()).map(drop)
     }
 
     /// Runs the statements `first`, and creates the managers' account.
@@ -106,30 +122,53 @@ impl Found {
     }
 }
 
-/// Creates the managers' account on the primary, over SSH. A new password is written to `file` first, so that a repeated
-/// command finds it.
-pub(super) fn create(
-    ssh: &Ssh,
+/// Gives each entry of the managers' account every privilege.
+pub(super) async fn grant_all(
+    administrator: &Administrator,
+    primary: &Address,
+    user: &str,
+) -> Result<(), String> {
+    let version = Found::by(administrator, primary, user).await?.version;
+    let ask = format!("SELECT Host FROM mysql.user WHERE User = {}", quote(user));
+    let entries = administrator.sql(primary, &ask).await?;
+    let grants = entries.lines().map(|it| crate::adapters::mysql::grant_all(version, (user, it)));
+    administrator.sql(primary, &grants.collect::<String>()).await.map(drop)
+}
+
+/// Creates the managers' account on the primary, and returns a sentence for each change. A new password is written to `file` first, so
+/// that a repeated command finds it.
+pub(super) async fn create(
+    administrator: &Administrator,
     primary: &Address,
     account: (&str, &str),
     file: &Path,
     only_watches: bool,
-) -> Result<(), Failure> {
-    let host = &primary.host;
+) -> Result<Vec<String>, Failure> {
+    let (host, name) = (&primary.host, format!("{}@{}", quote(account.0), quote(account.1)));
     let failed = |why: String| {
         Failure::refused(format!(
-            "cannot create the managers' account on {host}: {why}\nThe command mysql must work there for root, without options. Or create \
-         the account yourself, with the output of conclave grants --all."
+            "cannot create the managers' account on {host}: {why}\n{} Or create the account yourself, with the output of conclave \
+             grants --all.",
+            administrator.condition()
         ))
     };
-    ssh.check(host)?;
-    let found = Found::on(ssh, primary, account.0).map_err(failed)?;
+    if let Administrator::Ssh(ssh) = administrator {
+        ssh.check(host)?;
+    }
+    let found = Found::by(administrator, primary, account.0).await.map_err(failed)?;
     let refused = |why: String| {
         Err(Failure::refused(format!("the managers' account was not created: {why}")))
     };
     if found.has_source || found.is_read_only {
         return refused(format!("{host} is a replica or read-only; name the primary first"));
     }
+    let ask = format!(
+        "SELECT 1 FROM mysql.user WHERE User = {} AND Host = {}",
+        quote(account.0),
+        quote(account.1)
+    );
+    let is_new = administrator.sql(primary, &ask).await.map_err(failed)?.trim().is_empty();
+    let mut changes = Vec::new();
     if !file.exists() {
         if found.has_account {
             return refused(format!(
@@ -141,11 +180,28 @@ pub(super) fn create(
         conclave_durable::create(file, password.expose_secret(), 0o600).map_err(|error| {
             Failure::refused(format!("cannot write {}: {error}", file.display()))
         })?;
+        changes.push(format!("Wrote a new password for {} to {}.", account.0, file.display()));
     }
     let purposes = if only_watches { Purpose::WATCHING.into() } else { Purpose::granted(true) };
-    found
-        .create(ssh, host, ("", ""), (account, &purposes), &ask::password_file(file)?)
-        .map_err(failed)
+    let password = ask::password_file(file)?;
+    let statements =
+        crate::adapters::mysql::create_account(found.version, account, &password, &purposes);
+    if let Err(why) = administrator.sql(primary, statements.expose_secret()).await {
+        // An administrator may be able to create the account, and not to grant its privileges.
+        if is_new {
+            administrator.sql(primary, &format!("DROP USER {name}")).await.ok();
+        }
+        return Err(failed(why.replace(password.expose_secret(), "***")));
+    }
+    changes.push(match is_new {
+        true => format!(
+            "Created the MySQL account {name} on {host}. Replication copies it to the replicas."
+        ),
+        false => format!(
+            "Granted the managers' privileges to the existing MySQL account {name} on {host}."
+        ),
+    });
+    Ok(changes)
 }
 
 /// The account of each server, in the order of the topology.

@@ -82,6 +82,19 @@ impl Login {
         Err(refusal)
     }
 
+    /// The strongest mode in which a server lets this account in.
+    pub async fn ssl_mode_at(&self, address: &Address) -> Result<SslMode, PortError> {
+        let mut refusal = PortError::not_done(Trouble::Local, "no ssl_mode was tried");
+        for mode in self.ssl.modes() {
+            match self.port(mode)?.lines(&self.place(address), "DO 0", deadline()).await {
+                Ok(_) => return Ok(mode),
+                Err(error) if error.trouble == Trouble::Silent => return Err(error),
+                Err(error) => refusal = error,
+            }
+        }
+        Err(refusal)
+    }
+
     pub fn port(&self, mode: SslMode) -> Result<MysqlPort, PortError> {
         self.ssl.port(&self.cluster, mode, Secrets::of_account(&self.user, self.password.clone()))
     }
@@ -93,7 +106,7 @@ impl Login {
 }
 
 /// Empty if the name server does not know the name, or is slow.
-async fn addresses(host: &str) -> Vec<IpAddr> {
+pub(super) async fn addresses(host: &str) -> Vec<IpAddr> {
     let found = tokio::time::timeout(SERVER_ANSWER / 4, crate::adapters::names::resolve(host));
     found.await.ok().and_then(Result::ok).unwrap_or_default()
 }

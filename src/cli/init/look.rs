@@ -7,13 +7,13 @@ use conclave_core::{
         View,
         rules::{server::check::Effect, status::assess},
     },
-    model::{ClusterDefinition, ClusterName, Mode, Mono, ServerFacts, Setting},
+    model::{Channel, ClusterDefinition, ClusterName, Mode, Mono, ServerFacts, Setting, Source},
     observe::unwatched,
 };
 use serde::Serialize;
 
 use super::{
-    login::{Login, deadline},
+    login::{Login, Visit, deadline},
     topology::Topology,
 };
 use crate::{
@@ -38,6 +38,9 @@ pub(super) struct Look {
     warnings: BTreeMap<&'static str, Vec<String>>,
     recommended_mode: Option<Mode>,
     recommends_witnesses: bool,
+    /// The operator has chosen to do without SSH.
+    #[serde(skip)]
+    lacks_ssh: bool,
     /// `vip`, `publisher` or `proxy`.
     recommended_route: &'static str,
 }
@@ -45,11 +48,43 @@ pub(super) struct Look {
 /// The servers as a manager would see them, without its audits.
 pub(super) fn view(topology: &Topology, definition: &ClusterDefinition) -> View {
     let names = definition.servers.iter().map(|it| it.name.clone());
-    let seen = unwatched::observations(
-        Mono::default(),
-        names.zip(topology.servers.iter().map(|it| Ok(it.seen.facts.clone()))),
-    );
+    let visits = || topology.servers.iter().map(|it| &it.seen);
+    let source = |it: &Visit| Source {
+        host: it.address.host.clone(),
+        port: it.address.port,
+        uuid: Some(it.facts.uuid.clone()),
+    };
+    let sources: Vec<Source> = visits().map(source).collect();
+    let facts = visits().map(|it| Ok(with_known_source(it.facts.clone(), &sources)));
+    let seen = unwatched::observations(Mono::default(), names.zip(facts));
     unwatched::view(definition.clone(), seen, definition.servers.first().map(|it| &it.name))
+}
+
+/// As in a manager's probes, the facts name a source by its address in the definition, whatever address the channel has.
+fn with_known_source(mut facts: ServerFacts, sources: &[Source]) -> ServerFacts {
+    if let Some(link) = &mut facts.replica {
+        let channel = Channel {
+            host: link.source_host.clone(),
+            port: link.source_port,
+            source_uuid: link.source_uuid.clone(),
+            ..Channel::default()
+        };
+        if let Some(source) = Source::of(&channel, sources) {
+            (link.source_host, link.source_port) = (source.host.clone(), source.port);
+        }
+    }
+    facts
+}
+
+/// The same view for the managers' own account. The small account of `--check` must fail no check, and [`Look`] names its privileges.
+pub(super) fn with_privileges(mut view: View) -> View {
+    for seen in view.clusters.values_mut() {
+        let setups = seen.audits.values_mut().filter_map(|it| it.setup.as_mut());
+        setups.for_each(|(_, setup)| setup.lacking.clear());
+        let answers = seen.observations.values_mut().filter_map(|it| it.seen.as_mut().ok());
+        answers.filter_map(|it| it.inbound.as_mut()).for_each(|it| it.lacking.clear());
+    }
+    view
 }
 
 /// [`view`], with the audits that need only SQL.
@@ -78,7 +113,12 @@ pub(super) async fn observe(
 }
 
 impl Look {
-    pub fn of(view: &View, name: &ClusterName, topology: &Topology, has_ssh: bool) -> Self {
+    pub fn of(
+        view: &View,
+        name: &ClusterName,
+        topology: &Topology,
+        (has_ssh, lacks_ssh): (bool, bool),
+    ) -> Self {
         let primary = &topology.servers[0];
         let audit =
             view.clusters.get(name).and_then(|it| it.audits.get(&primary.name.as_str().into()));
@@ -104,8 +144,12 @@ impl Look {
                 "Replicas on other ports than the primary's. Name them in the command.",
             ),
             (
-                !has_ssh,
+                !has_ssh && !lacks_ssh,
                 "The hosts: systemd units, option files, and the routes between the servers. The managers check them over SSH.",
+            ),
+            (
+                lacks_ssh,
+                "The signal that stops mysqld, the option files, and the routes between the servers. Without SSH, the managers cannot check them either.",
             ),
         ];
         let unseen = unseen.into_iter().filter(|it| it.0).map(|it| it.1.into()).collect();
@@ -113,6 +157,7 @@ impl Look {
             crash_loses: crash_loses(&primary.seen.facts).into(),
             obstacles,
             unseen,
+            lacks_ssh,
             ..Self::default()
         }
     }
@@ -120,7 +165,8 @@ impl Look {
     /// The strongest mode that needs at most SSH and `harden`. `witnesses`: they would allow `quorum` mode.
     pub fn recommend(&mut self, modes: &[Assessment], witnesses: bool, route: &'static str) {
         let is_possible = |it: &&Assessment| {
-            it.verdict != Verdict::NotPossible || it.needs.iter().all(|it| it.code == Need::Ssh)
+            it.verdict != Verdict::NotPossible
+                || !self.lacks_ssh && it.needs.iter().all(|it| it.code == Need::Ssh)
         };
         self.recommended_mode = if witnesses {
             Some(Mode::Quorum)
@@ -155,12 +201,22 @@ impl Look {
                     .collect::<String>()
             ),
         };
+        let (heal, stop) = match self.lacks_ssh {
+            true => ("", ". Give each database container stop_signal: SIGKILL."),
+            false => (" --heal", ", and makes systemd stop the primary with SIGKILL."),
+        };
         let mode = match self.recommended_mode {
-   _ if self.recommends_witnesses => "--witnesses --heal: two servers need witnesses for a failover without loss.".into(),
-   Some(Mode::Quorum) => "--mode quorum --heal: `conclave cluster harden` then makes the changes marked with *. It also shortens the replicas' heartbeat, and makes systemd stop the primary with SIGKILL.".into(),
-   Some(mode) => format!("--mode {}: these servers allow no stronger mode.", mode.as_str()),
-   None => "No mode is possible yet; see the needs above.".into(),
-  };
+            _ if self.recommends_witnesses => format!(
+                "--witnesses{heal}: two servers need witnesses for a failover without loss."
+            ),
+            Some(Mode::Quorum) => format!(
+                "--mode quorum{heal}: `conclave cluster harden` then makes the changes marked with *. It also shortens the replicas' heartbeat{stop}"
+            ),
+            Some(mode) => {
+                format!("--mode {}: these servers allow no stronger mode.", mode.as_str())
+            }
+            None => "No mode is possible yet; see the needs above.".into(),
+        };
         let route = match self.recommended_route {
             "proxy" => {
                 "--proxy: the proxy leads the applications to the primary in any network.".into()

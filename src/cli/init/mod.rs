@@ -7,11 +7,13 @@
 
 mod accounts;
 mod address;
+mod administrator;
 mod ask;
 mod bundle;
 mod draft;
 mod further;
 mod guard;
+mod hiding;
 pub(super) mod hosts;
 mod join;
 pub(super) mod late_guard;
@@ -88,11 +90,13 @@ Examples:
       --create-account --replication-password-file repl.password
   conclave init db1 --managers m1,m2,m3 --witnesses --heal --proxy --new-ssh-key --create-account \\
       --replication-password-file repl.password       two servers in quorum mode
+  conclave init db1 --managers m1,m2,m3 --mode quorum --proxy --no-ssh --create-account \\
+      --admin-password-file root.password --replication-password-file repl.password       containers
   conclave init db4 --name app2 --mode quorum --heal --vip 192.0.2.101/24 --new-ssh-key \\
       --create-account --replication-password-file repl.password       add a cluster to the running group
   conclave init db1 --orchestrator /etc/orchestrator.conf.json --check
 
-The variable CONCLAVE_MYSQL_<ACCOUNT>_PASSWORD gives the password of one account.
+The variable CONCLAVE_MYSQL_<ACCOUNT>_PASSWORD gives the password of one account, also an administrator's.
 conclave grants prints the privileges that the managers' account needs."
 )]
 pub struct Args {
@@ -169,9 +173,14 @@ pub struct Args {
     #[command(flatten)]
     accounts: Accounts,
     #[command(flatten)]
+    credentials: administrator::Credentials,
+    #[command(flatten)]
     ssh: Ssh,
     #[command(flatten)]
     ssl: Ssl,
+    /// A sentence for each change so far.
+    #[arg(skip)]
+    changes: Vec<String>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -183,8 +192,8 @@ struct Accounts {
     /// A file with the password of that account
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
-    /// Create that account over SSH on the first server, which must be the primary. With --watch-only it can only read. A missing password file gets a new password [default file: NAME.password]
-    #[arg(long, conflicts_with_all = ["check", "no_ssh"])]
+    /// Create that account on the first server, which must be the primary: over SSH, or with an administrator's password. With --watch-only it can only read. A missing password file gets a new password [default file: NAME.password]
+    #[arg(long, conflicts_with = "check")]
     create_account: bool,
     /// The host pattern of the created account
     #[arg(long, value_name = "PATTERN", default_value = "%", requires = "create_account")]
@@ -198,9 +207,15 @@ struct Accounts {
     /// The account and the password of an imported file, in place of `user` and `password_file`.
     #[arg(skip)]
     imported: Option<(String, SecretString)>,
+    /// The command has `--no-ssh`. `--watch-only` implies that flag only for the managers.
+    #[arg(skip)]
+    has_no_ssh: bool,
 }
 
 const HEAL_NEEDS_QUORUM: &str = "--heal needs quorum mode; choose that mode, or leave --heal out";
+
+const HEAL_NEEDS_SSH: &str = "Without SSH, --heal starts no server and copies none. After a crash, start mysqld, and run the \
+    conclave rejoin command that status prints.";
 
 /// The hosts of a new group's managers, each as `HOST:PORT`.
 pub(super) fn manager_hosts(named: &[String]) -> Result<Vec<String>, String> {
@@ -240,6 +255,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         return Err(Failure::usage(HEAL_NEEDS_QUORUM));
     }
     let mha = args.take_mha()?;
+    args.accounts.has_no_ssh = args.ssh.no_ssh;
     if args.watch_only {
         (args.no_witnesses, args.ssh.no_ssh) = (true, args.ssh.ssh_key.is_none());
     }
@@ -259,7 +275,7 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         ));
     }
     let takes_alias = import.is_some() && args.name.is_none();
-    let mut login = args.ask_for_login()?;
+    let (mut login, administrator) = args.ask_for_login().await?;
     if !takes_alias {
         args.new_dir(&login)?;
     }
@@ -273,7 +289,13 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         args.accounts.replication_password_file.as_deref().map(ask::password_file).transpose()?;
 
     let is_remote = managers.as_ref().is_none_or(|it| !it.iter().all(Address::is_local));
-    let topology = args.discover(&login, is_remote).await?;
+    let mut clients = Vec::from_iter(managers.iter().flatten().map(|it| it.host.clone()));
+    if let Some(group) = &group {
+        clients.extend(further::managers(group).await?.into_iter().map(|it| it.address.host));
+    }
+    let administrator = administrator.as_ref().map(|it| (it, args.accounts.account_host.as_str()));
+    let survey = hiding::Survey { login: &login, administrator, clients };
+    let (topology, hiding, of_names) = Box::pin(args.explore(survey, is_remote)).await?;
     let managers = managers.map_or_else(|| questions::managers_beside(&topology), Ok)?;
     if let Some(import) = &mut import {
         import.ask(&login, &topology).await?;
@@ -286,8 +308,14 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
     let imported = import.map(|it| it.finish(&mut definition)).unwrap_or_default();
     let facts: Vec<_> = topology.servers.iter().map(|server| &server.seen.facts).collect();
     let view = look::observe(&login, &topology, &definition).await?;
-    let mut findings =
-        Findings::new(&topology, &definition, modes::assess(&view, &definition.name));
+    let modes = match args.check {
+        true => modes::assess(&look::with_privileges(view.clone()), &definition.name),
+        false => modes::assess(&view, &definition.name),
+    };
+    let mut findings = Findings::new(&topology, &definition, modes);
+    findings.hiding_accounts = hiding;
+    findings.notes.extend(of_names);
+    findings.notes.extend((args.heal && args.lacks_ssh()).then(|| HEAL_NEEDS_SSH.to_owned()));
     findings.notes.extend_from_slice(&imported.notes);
     let notes = conclave_core::decide::rules::status::note::of_definition(&definition)
         .into_iter()
@@ -317,7 +345,8 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
         (None, [_, ..]) => "publisher",
         (None, []) => "proxy",
     };
-    findings.look = look::Look::of(&view, &definition.name, &topology, !hosts.is_empty());
+    findings.look =
+        look::Look::of(&view, &definition.name, &topology, (!hosts.is_empty(), args.lacks_ssh()));
     findings.look.recommend(&findings.modes, are_possible && facts.len() == 2, route);
     if let Some(application) = &mha {
         findings.import = Some(look::mha_import(&login, &topology, application).await?);
@@ -368,9 +397,17 @@ pub(super) async fn run(reach: &Reach, mut args: Args) -> Done {
             None => findings.bundles = plan.write(&dir)?,
             Some(group) => further::add(group, &plan, &dir).await?,
         }
-        if is_text {
-            print!("{}{}", set_up.text(&findings.set_up_lacks), findings.next_steps(&dir, &plan));
+        let next = set_up.text(&findings.set_up_lacks) + &findings.next_steps(&dir, &plan);
+        if let Some(change) = args.ssh.change(&hosts) {
+            args.report(change);
         }
+        if is_text {
+            print!("{next}");
+        }
+    }
+    findings.changes = args.changes;
+    if !findings.hiding_accounts.is_empty() {
+        eprint!("\nwarning: {}", hiding::text(&login.user, &findings.hiding_accounts));
     }
     if !is_text {
         println!("{}", serde_json::to_string_pretty(&findings).map_err(Failure::refused)?);
@@ -412,7 +449,7 @@ impl Args {
         }
         let amendment = changes.plan(group, name).await?;
         if self.accounts.create_account && !amendment.definition.policy.watch_only {
-            amendment.grant_all(group, &self.ssh).await?;
+            amendment.grant_all(group, &self.administrator(name)?).await?;
         }
         let next = match amendment.definition.policy.watch_only {
             true => format!("It stays watch-only until you run: conclave cluster protect {name}"),
@@ -457,8 +494,56 @@ impl Args {
         Ok(dir)
     }
 
+    /// The servers, the accounts on them that hide the managers' account, and the notes on their names.
+    async fn explore(
+        &self,
+        mut survey: hiding::Survey<'_>,
+        is_remote: bool,
+    ) -> Result<(Topology, Vec<hiding::Hiding>, Vec<String>), Failure> {
+        let login = survey.login;
+        let mut topology = match self.discover(login, is_remote).await {
+            Ok(topology) => topology,
+            Err(topology::Fault::Unreached(error)) => {
+                let (user, denied) = (&login.user, hiding::denied_host(&error.why));
+                let mut hint = String::new();
+                if let Some(host) = denied {
+                    hint = format!(
+                        "An anonymous or more specific account for {host} would hide {user}; see mysql.user."
+                    );
+                    survey.clients.push(host);
+                    let replicas = survey.replicas_of(&self.servers[0]).await;
+                    let all = survey.of(&[&self.servers[..], &replicas].concat()).await;
+                    if !all.is_empty() {
+                        let text = hiding::text(user, &all);
+                        return Err(Failure::refused(format!(
+                            "{text}The login has failed: {error}"
+                        )));
+                    }
+                }
+                let fault = topology::Fault::Unreached(error);
+                return Err(Failure::refused(
+                    format!("as account {user}: {fault} {hint}").trim_end(),
+                ));
+            }
+            Err(fault) => return Err(Failure::refused(fault)),
+        };
+        let mut notes = Vec::new();
+        if self.accounts.has_no_ssh || self.lacks_ssh() {
+            let visit = async |at: &Address| login.visit(at, self.check).await;
+            notes = topology::prefer_names(&mut topology, &self.servers, visit).await;
+        }
+        let mut servers = Vec::from_iter(topology.servers.iter().map(|it| it.seen.address.clone()));
+        // A replica may be left out because it refuses the login from this host.
+        if !topology.left_out.is_empty() {
+            let primary = &topology.servers[0].seen;
+            let hosts = primary.neighbours.dump_hosts.iter();
+            servers.extend(hosts.filter_map(|it| Address::new(it, primary.address.port)));
+        }
+        Ok((topology, survey.of(&servers).await, notes))
+    }
+
     /// A new account needs a moment to reach the replicas. With `is_remote`, the managers cannot use a loopback address.
-    async fn discover(&self, login: &Login, is_remote: bool) -> Result<Topology, Failure> {
+    async fn discover(&self, login: &Login, is_remote: bool) -> Result<Topology, topology::Fault> {
         let until = tokio::time::Instant::now() + SERVER_ANSWER;
         loop {
             let vips = self.vip.iter().chain(&self.reader_vip).map(|vip| vip.ip).collect();
@@ -472,12 +557,7 @@ impl Args {
                 || found.as_ref().is_ok_and(|it| it.left_out.is_empty())
                 || tokio::time::Instant::now() > until
             {
-                return found.map_err(|fault| match fault {
-                    topology::Fault::Unreached(_) => {
-                        Failure::refused(format!("as account {}: {fault}", login.user))
-                    }
-                    _ => Failure::refused(fault),
-                });
+                return found;
             }
             tokio::time::sleep(POLL).await;
         }

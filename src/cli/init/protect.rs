@@ -6,8 +6,9 @@ use conclave_core::model::{ClusterDefinition, Mode, ServerDefinition};
 
 use super::{
     HEAL_NEEDS_QUORUM,
-    accounts::Found,
+    accounts::{self, Found},
     address::{Address, Cidr},
+    administrator::Administrator,
     draft, further,
     hosts::{Host, Ssh},
 };
@@ -102,7 +103,7 @@ pub(in crate::cli) async fn run(reach: &Reach, mut args: Args) -> Done {
     }
     job::confirm(args.yes || !super::ask::is_possible(), name, "protect")?;
     if !args.ssh.no_ssh {
-        amendment.grant_all(reach, &args.ssh).await?;
+        amendment.grant_all(reach, &Administrator::Ssh(args.ssh.clone())).await?;
     }
     amendment.apply(reach, &args.ssh).await?;
     harden::apply(reach, name).await
@@ -165,12 +166,16 @@ impl Amendment {
         })
     }
 
-    /// Gives the managers' account every privilege, with the operator's SSH login.
-    pub async fn grant_all(&self, reach: &Reach, ssh: &Ssh) -> Result<(), Failure> {
+    /// Gives the managers' account every privilege.
+    pub async fn grant_all(
+        &self,
+        reach: &Reach,
+        administrator: &Administrator,
+    ) -> Result<(), Failure> {
         let primary = self.primary(reach).await?;
         let account = self.definition.admin_account_on(primary);
-        let found = found_on(ssh, &primary.host, primary.port, account);
-        found.and_then(|it| it.grant_all(ssh, &primary.host, account)).map_err(|why| {
+        let address = Address { host: primary.host.clone(), port: primary.port };
+        accounts::grant_all(administrator, &address, account).await.map_err(|why| {
             Failure::refused(format!(
                 "cannot grant the privileges on {}: {why}\nRun the output of conclave grants --all there, and repeat this command.",
                 primary.name
@@ -191,6 +196,7 @@ impl Amendment {
                     .await;
             fs::remove_dir_all(&dir).ok();
             admitted?;
+            ssh.change(&self.hosts).iter().for_each(|it| eprintln!("{it}"));
         }
         let terms = ClusterApplyRequest { replaces: Some(self.version), ..Default::default() };
         stored::deliver(reach, &self.definition, terms).await.map(drop)

@@ -30,7 +30,7 @@ pub(super) fn lacks(
     let all = [
         (is_older(servers), "MySQL 8.0.26 or newer"),
         (*mode != Mode::Quorum, "--mode quorum"),
-        (!policy.heal, "--heal"),
+        (!policy.heal && definition.servers.iter().any(|it| it.ssh.is_some()), "--heal"),
         (!has_proxy && writer.is_none(), "--vip or --proxy"),
         (
             definition.servers.iter().any(|it| it.service.is_none()),
@@ -107,6 +107,9 @@ mod tests {
         let mut definition = found.unwrap();
         (definition.mode, definition.policy.heal) = (Mode::Quorum, true);
         definition.servers.iter_mut().for_each(|it| it.service = Some("mysql".into()));
+        let ssh =
+            conclave_core::model::SshTarget { host: "db".into(), port: 22, user: "root".into() };
+        definition.servers.iter_mut().for_each(|it| it.ssh = Some(ssh.clone()));
         change(&mut definition);
         SetUp::of(&definition, &[&facts; 3], true)
     }

@@ -3,8 +3,8 @@
 use conclave_core::model::{Mode, ServerFacts};
 
 use super::{
-    Accounts, Args, HEAL_NEEDS_QUORUM, accounts, address::Address, ask, draft, login::Login, mode,
-    name, proxy, server, topology::Topology,
+    Accounts, Args, HEAL_NEEDS_QUORUM, accounts, address::Address, administrator::Administrator,
+    ask, draft, login::Login, mode, name, proxy, server, topology::Topology,
 };
 use crate::{
     adapters::secrets::Secrets,
@@ -40,7 +40,12 @@ impl Args {
         if mode != Mode::Quorum {
             return if self.heal { Err(Failure::usage(HEAL_NEEDS_QUORUM)) } else { Ok(false) };
         }
-        if self.heal || self.no_heal || self.mode.is_some() || self.witnesses || !ask::is_possible()
+        if self.heal
+            || self.no_heal
+            || self.lacks_ssh()
+            || self.mode.is_some()
+            || self.witnesses
+            || !ask::is_possible()
         {
             return Ok(self.heal);
         }
@@ -59,11 +64,35 @@ impl Args {
             || password_file.is_some()
             || imported.is_some()
             || secrets.mysql_password(&cluster.into(), "conclave").is_some();
-        let has_ssh = !self.ssh.no_ssh || self.watch_only;
-        Ok(ask::is_possible() && has_ssh && !(is_named || *create_account || self.check))
+        Ok(ask::is_possible() && !(is_named || *create_account || self.check))
     }
 
-    pub(super) fn ask_for_login(&mut self) -> Result<Login, Failure> {
+    /// The operator has chosen managers that act without SSH.
+    pub(super) fn lacks_ssh(&self) -> bool {
+        self.ssh.no_ssh && !self.watch_only
+    }
+
+    /// Who creates the managers' account.
+    pub(super) fn administrator(&self, cluster: &str) -> Result<Administrator, Failure> {
+        match self.accounts.has_no_ssh || self.credentials.are_given() {
+            true => self.credentials.read(cluster, &self.ssl),
+            false => Ok(Administrator::Ssh(self.ssh.clone())),
+        }
+    }
+
+    /// Prints a change at once, because a later step may fail.
+    pub(super) fn report(&mut self, change: String) {
+        match self.output {
+            Output::Table => println!("{change}"),
+            Output::Json => eprintln!("{change}"),
+        }
+        self.changes.push(change);
+    }
+
+    /// Also returns the administrator who has created the account.
+    pub(super) async fn ask_for_login(
+        &mut self,
+    ) -> Result<(Login, Option<Administrator>), Failure> {
         if self.servers.is_empty() {
             let question = "Address of the primary";
             self.servers.push(ask::until_valid(question, None, "the address of a server", server)?);
@@ -73,8 +102,9 @@ impl Args {
         let cluster =
             ask::unless_given(given, "Name for the cluster", Some("app1"), "--name", name)?;
         if self.offers_account(&cluster)? {
+            let how = if self.accounts.has_no_ssh { "with root's password" } else { "over SSH" };
             eprintln!(
-                "The managers need a MySQL account. This command can create it on the primary, over SSH."
+                "The managers need a MySQL account. This command can create it on the primary, {how}."
             );
             self.accounts.create_account =
                 ask::yes_or_no("Create the account conclave", "--create-account")?;
@@ -82,20 +112,20 @@ impl Args {
                 self.ssh.ask_for_user()?;
             }
         }
-        if self.accounts.create_account {
+        let administrator =
+            self.accounts.create_account.then(|| self.administrator(&cluster)).transpose()?;
+        if let Some(administrator) = &administrator {
             let Accounts { user, password_file, account_host, .. } = &mut self.accounts;
             let file = password_file.get_or_insert_with(|| format!("{cluster}.password").into());
-            accounts::create(
-                &self.ssh,
-                &self.servers[0],
-                (user.as_deref().unwrap_or("conclave"), account_host),
-                file,
-                self.watch_only,
-            )?;
+            let account = (user.as_deref().unwrap_or("conclave"), account_host.as_str());
+            let changes =
+                accounts::create(administrator, &self.servers[0], account, file, self.watch_only)
+                    .await?;
+            changes.into_iter().for_each(|it| self.report(it));
         }
         let cluster = cluster.as_str().into();
         if let Some((user, password)) = self.accounts.imported.take() {
-            return Ok(Login { cluster, user, password, ssl: self.ssl.clone() });
+            return Ok((Login { cluster, user, password, ssl: self.ssl.clone() }, administrator));
         }
         let Accounts { user, password_file, .. } = &self.accounts;
         let given = user.clone().or(password_file.as_ref().map(|_| "conclave".to_owned()));
@@ -109,7 +139,7 @@ impl Args {
             (None, Some(password)) => password,
             (None, None) => ask::password(&format!("Password of {user}"), "--password-file")?,
         };
-        Ok(Login { cluster, user, password, ssl: self.ssl.clone() })
+        Ok((Login { cluster, user, password, ssl: self.ssl.clone() }, administrator))
     }
 
     /// Returns the managers' addresses, or `None` for the database hosts. `--check` asks for none of this, and a running group needs no addresses.

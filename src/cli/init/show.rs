@@ -33,6 +33,12 @@ pub(super) struct Findings {
     /// For each mode, the findings that the first status would have.
     findings: BTreeMap<&'static str, Vec<CheckFinding>>,
     pub notes: Vec<String>,
+    /// The accounts that hide the managers' account.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub hiding_accounts: Vec<super::hiding::Hiding>,
+    /// The changes that the command has made on servers and hosts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
     /// The keys of orchestrator's file that have no effect.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignored_keys: Vec<String>,
@@ -99,6 +105,8 @@ impl Findings {
                 .collect(),
             modes,
             notes: topology.left_out.iter().map(ToString::to_string).collect(),
+            hiding_accounts: Vec::new(),
+            changes: Vec::new(),
             ignored_keys: Vec::new(),
             mode: None,
             set_up: None,
@@ -187,6 +195,19 @@ impl Findings {
             ),
             false => harden,
         };
+        let lacks_ssh = ssh.no_ssh && !plan.definition.policy.watch_only;
+        let harden = match lacks_ssh && plan.definition.mode == Mode::Quorum {
+            true => format!(
+                "{harden}The managers cannot check how mysqld is stopped. Once each container has stop_signal: SIGKILL, run:\n  \
+                 conclave set {} 'assume=[\"kill_signal\"]'\n",
+                self.cluster
+            ),
+            false => harden,
+        };
+        let join = |host: &str, bundle: &str| match lacks_ssh {
+            true => format!("  on {host}: conclave join - <{bundle}\n"),
+            false => format!("  {} conclave join - <{bundle}\n", ssh.as_root(host)),
+        };
         let ports = self.witness_ports();
         if self.bundles.is_empty() {
             let start = |it: &WitnessDefinition| {
@@ -213,7 +234,7 @@ impl Findings {
         );
         for (manager, bundle) in managers.iter().zip(&self.bundles) {
             let bundle = quote(&bundle.to_string_lossy());
-            out += &format!("  {} conclave join - <{bundle}\n", ssh.as_root(&manager.address.host));
+            out += &join(&manager.address.host, &bundle);
         }
         out += &ports;
         out += &format!("\nThen set the servers up, as root on a manager's host:\n{harden}");
@@ -222,13 +243,12 @@ impl Findings {
                 out += "\nStart the guard on each database host without a manager, which needs the package too:\n";
             }
             let bundle = quote(&dir.join(super::guard::file_name(&server.name)).to_string_lossy());
-            out += &format!("  {} conclave join - <{bundle}\n", ssh.as_root(&server.host));
+            out += &join(&server.host, &bundle);
         }
         if let Some(bundle) = &self.proxy_bundle {
             out += &format!(
-                "\nStart a proxy on each application's host, which needs the package too:\n  {} conclave join - <{}\n",
-                ssh.as_root("HOST"),
-                quote(&bundle.to_string_lossy())
+                "\nStart a proxy on each application's host, which needs the package too:\n{}",
+                join("HOST", &quote(&bundle.to_string_lossy()))
             );
         }
         out.extend(managers.first().zip(http_port).map(|(manager, port)| {

@@ -158,6 +158,33 @@ fn servers_with_one_host_name_get_distinct_names() {
     assert_eq!(members(&found), ["box-1 192.0.2.1", "box-2 192.0.2.2", "box-3 192.0.2.3"]);
 }
 
+#[test]
+fn found_address_gives_way_to_a_host_name_that_leads_to_the_same_server() {
+    let mut servers = three();
+    servers[2].neighbours.hostname = "0123456789ab".into();
+    servers.iter_mut().for_each(|it| it.own_ips = it.ips.clone());
+    let mut found = search(&servers, &["192.0.2.1"]).0.unwrap();
+    let visit = async |address: &Address| {
+        let seen = servers.iter().find(|it| it.neighbours.hostname == address.host).unwrap();
+        Ok(Visit { address: address.clone(), ..seen.clone() })
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let notes = runtime.block_on(topology::prefer_names(&mut found, &[at("192.0.2.1")], visit));
+    assert_eq!(members(&found), ["db1 192.0.2.1", "0123456789ab 192.0.2.3", "db2 db2.example.com"]);
+    assert!(matches!(&notes[..], [note] if note.contains("192.0.2.3")), "{notes:?}");
+}
+
+#[test]
+fn channel_with_the_primarys_address_is_no_obstacle_under_the_primarys_name() {
+    let mut servers = three();
+    servers[0].address = at("db1");
+    let topology = search(&servers, &["db1"]).0.unwrap();
+    let definition = definition_of(&topology);
+    let view = look::view(&topology, &definition);
+    let found = conclave_core::decide::rules::status::assess::obstacles(&view, &definition.name);
+    assert_eq!(found, [""; 0]);
+}
+
 fn definition_of(topology: &Topology) -> ClusterDefinition {
     let (cluster, user, password) = ("app1".into(), "conclave".into(), "secret".into());
     let login = Login { cluster, user, password, ssl: Ssl::default() };

@@ -2,7 +2,10 @@
 //!
 //! The search climbs from a replica to its source, and then asks the primary for its replicas.
 
-use std::{collections::BTreeSet, net::Ipv4Addr};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, Ipv4Addr},
+};
 
 use conclave_core::ports::PortError;
 
@@ -76,6 +79,41 @@ impl Topology {
     pub fn ssl_mode(&self) -> SslMode {
         self.servers.iter().map(|it| it.seen.ssl_mode).min().unwrap_or(SslMode::Preferred)
     }
+}
+
+/// Replaces each address that the search has found by the server's host name, if that name leads to the same server. A container gets
+/// a new address at each start. Returns a note for each address that stays.
+pub(super) async fn prefer_names(
+    topology: &mut Topology,
+    named: &[Address],
+    visit: impl AsyncFn(&Address) -> Result<Visit, PortError>,
+) -> Vec<String> {
+    let mut notes = Vec::new();
+    for Server { name, seen } in &mut topology.servers {
+        let address = seen.address.clone();
+        if named.contains(&address) || address.is_local() || address.host.parse::<IpAddr>().is_err()
+        {
+            continue;
+        }
+        let hostname = &seen.neighbours.hostname;
+        // A container without a host name gets its id, which changes too.
+        let is_id = hostname.len() == 12 && hostname.chars().all(|it| it.is_ascii_hexdigit());
+        let by_name = Address::new(hostname, address.port);
+        if let Some(by_name) = by_name.filter(|_| !is_id && !seen.own_ips.is_empty())
+            && let Ok(again) = visit(&by_name).await
+            && again.facts.uuid == seen.facts.uuid
+            && again.ssl_mode >= seen.ssl_mode
+        {
+            *seen = Visit { neighbours: seen.neighbours.clone(), ..again };
+            continue;
+        }
+        notes.push(format!(
+            "No lasting name leads to {name}, so the cluster file has its address {}. If that address can change, as a container's \
+             does, name every server in the command: conclave init PRIMARY REPLICA...",
+            address.host
+        ));
+    }
+    notes
 }
 
 /// Addresses that the managers must not use for a server.

@@ -2,7 +2,7 @@
 
 use super::{Need, Remedy, Subject};
 use crate::{
-    model::{Boot, Mode, Setting, Supervision},
+    model::{Assumption, Boot, Mode, Setting, Supervision},
     state::Standing,
 };
 
@@ -93,17 +93,28 @@ pub(super) fn kill_signal(subject: Subject<'_>) -> Option<Need> {
             let stop = || Need::new(format!("no ExecStop command in its unit {name}"), remedy);
             kill_signal_in(&name, &Ok(kill_signal)).or_else(|| has_stop_command.then(stop))
         }
+        None if subject.server.ssh.is_none() => {
+            let assumed = &subject.definition.policy.assume;
+            let names = Assumption::NAMED.iter();
+            let names = names.filter(|it| it.0 == "kill_signal" || assumed.contains(&it.1));
+            let text = format!(
+                "-- for a container, in its compose file: stop_signal: SIGKILL\n\
+                 -- without a container, conclave cluster harden {cluster} --files prints the lines for its unit\n\
+                 -- then run: conclave set {cluster} 'assume={:?}'",
+                Vec::from_iter(names.map(|it| it.0)),
+                cluster = subject.definition.name,
+            );
+            let need = Need::by_hand("a service manager that stops mysqld with SIGKILL", text);
+            Some(need.unchecked("the server has no ssh login in the cluster configuration"))
+        }
         None => {
             let need = Need::by_hand(
                 "a service manager that stops mysqld with SIGKILL",
                 format!("-- in its systemd unit: {}", Remedy::UNIT.join(" ")),
             );
-            Some(need.unchecked(match subject.server.ssh {
-                Some(_) => {
-                    "no recent check of its host over SSH has found a systemd unit for its mysqld"
-                }
-                None => "the server has no ssh login in the cluster configuration",
-            }))
+            Some(need.unchecked(
+                "no recent check of its host over SSH has found a systemd unit for its mysqld",
+            ))
         }
     }
 }
