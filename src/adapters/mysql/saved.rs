@@ -18,7 +18,7 @@ use conclave_core::{
     model::{GtidSet, Listed, Saved},
     ports::{Place, PortError, Trouble},
 };
-use conclave_proxy::link::Upstream;
+use conclave_proxy::link::{LinkError, Upstream};
 use conclave_witness::errant::{self, Shown};
 use secrecy::ExposeSecret;
 use sha2::{Digest, Sha256};
@@ -36,6 +36,7 @@ pub(crate) const FOLDER: &str = "errant";
 const BINLOG: &str = "binlog.000001";
 const SUMS: &str = "SHA256SUMS";
 
+const ACCESS_DENIED: u16 = 1045;
 const LOGIN: Duration = Duration::from_secs(15);
 
 impl MysqlPort {
@@ -59,7 +60,12 @@ impl MysqlPort {
         let account = (place.admin_account.as_str(), password.expose_secret());
         let opened = timeout(LOGIN, Upstream::open(&listed, account, (mode, &authorities, &keys)));
         let upstream = opened.await.map_err(|_| failed("it does not answer".into()))?;
-        let upstream = upstream.map_err(|it| failed(it.to_string()))?;
+        let upstream = upstream.map_err(|error| match error {
+            LinkError::Answered(ACCESS_DENIED, _) => failed(format!(
+                "{error}; this login shows no client certificate, so the managers' account must not require one"
+            )),
+            _ => failed(error.to_string()),
+        })?;
 
         let parent = data_dir.join(FOLDER).join(place.cluster.as_str());
         let on_disk = |error: io::Error| failed(format!("{}: {error}", parent.display()));

@@ -177,6 +177,63 @@ fn nothing_is_discarded_while_another_server_may_have_some_of_it() {
     assert_eq!(asked(&view, Discard::All).refusals, [why]);
 }
 
+/// db3 of [`quarantined`] without an ssh login, with this copy on record and this `binlog_encryption`.
+fn without_ssh(copy: Option<Saved>, encryption: &str, db3: ServerFacts) -> View {
+    let mut group = quarantined(0);
+    group.cluster_mut().definition.servers[2].ssh = None;
+    let standing = &mut group.cluster_mut().members.get_mut(&name(3)).unwrap().standing;
+    let Standing::Quarantined { saved, .. } = standing else { panic!("{standing:?}") };
+    *saved = copy;
+    let mut view = view_of(&group, db3);
+    let variables = [("binlog_encryption".into(), encryption.into())].into();
+    seen(&mut view).audits.entry(name(3)).or_default().setup =
+        Some((NOW, crate::model::Setup { variables, ..Default::default() }));
+    view
+}
+
+fn is_saved_next(view: &View) -> bool {
+    let next = tasks::of_server(Case::of(view, &"app1".into()).unwrap(), &name(3));
+    matches!(next, rules::server::next::Next::Run(StepKind::SaveExtra { .. }))
+}
+
+#[test]
+fn server_without_ssh_is_overwritten_only_once_the_present_leader_has_its_transactions() {
+    let copy = |manager| {
+        let saved = Saved { path: "/errant".into(), sha256: "ab".repeat(32) };
+        Saved::of(&saved.line_of(crate::model::ManagerId(manager)))
+    };
+    let leader = without_ssh(None, "OFF", returned()).me.0;
+    for copy in [None, copy(leader + 1)] {
+        let view = without_ssh(copy, "OFF", returned());
+        assert!(is_saved_next(&view));
+        assert_eq!(asked(&view, Discard::All).refusals, [rules::repair::rejoin::NOT_SAVED_YET]);
+    }
+    let view = without_ssh(copy(leader), "OFF", returned());
+    let plan = asked(&view, Discard::All);
+    assert!(!is_saved_next(&view) && plan.refusals.is_empty() && plan.rebuilds(), "{plan:?}");
+    assert!(asked(&view, Discard::Proved).refusals[0].contains("would overwrite"));
+
+    // The copy of a former leader must do if no new one can be made.
+    let purged = ServerFacts { purged: run(7, 1), ..returned() };
+    let view = without_ssh(copy(leader + 1), "OFF", purged);
+    assert_eq!(asked(&view, Discard::All).refusals, [""; 0]);
+}
+
+#[test]
+fn transactions_that_the_leader_cannot_save_get_the_steps_by_hand() {
+    let purged = ServerFacts { purged: run(7, 1), ..returned() };
+    for (view, why) in [
+        (without_ssh(None, "OFF", purged), "no longer have"),
+        (without_ssh(None, "ON", returned()), "encrypts its binlog"),
+    ] {
+        let refusals = asked(&view, Discard::All).refusals;
+        assert!(!is_saved_next(&view) && refusals.len() == 1, "{refusals:?}");
+        assert!(
+            refusals[0].contains(why) && refusals[0].contains("conclave server accept app1 db3")
+        );
+    }
+}
+
 #[test]
 fn what_another_server_numbered_is_discarded_whoever_has_it() {
     let mut group = quarantined(0);

@@ -81,6 +81,8 @@ pub(crate) enum Cause {
     Unheard,
     /// A rotation of the primary's binlog blocks the waiting commits.
     Rotation,
+    /// Only SIGKILL ends its waiting commits without an OK, and it has no `ssh` login.
+    Unfenced,
     /// The new primary is down, and the open failover cannot choose another one.
     DeadEnd,
     /// The managers begin no comparison of its rows.

@@ -357,8 +357,10 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
             out.push(Problem::Former { server: name.clone() })
         }
         Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
-        Some(Standing::Quarantined { errant, findings: Some(found), saved: Some(_) })
-            if errant::has_writes_of_a_primary(cluster, name) =>
+        Some(Standing::Quarantined { errant, findings: Some(found), saved })
+            if errant::has_writes_of_a_primary(cluster, name)
+                && (saved.is_some()
+                    || cluster.definition.server(name).is_some_and(|it| it.ssh.is_none())) =>
         {
             out.push(Problem::Unreplicated {
                 server: name.clone(),

@@ -133,7 +133,9 @@ pub(super) fn quarantined(
         (Next::Quarantine(_), Some(found)) if saving == Saving::Due => {
             Next::Run(StepKind::SaveExtra { extra: known.clone(), files: found.files.clone() })
         }
-        (Next::Quarantine(_), Some(_)) if saving == Saving::Unaudited => Next::Wait(Awaited::Probe),
+        (Next::Quarantine(_), Some(_)) if saving == Saving::Unaudited => {
+            Next::Wait(Awaited::Probe, Goal::Examine)
+        }
         // The server is examined again once another server has a proof for its transactions.
         (Next::Quarantine(_), Some(found))
             if suspicion.proved.is_subset(&found.proved) || is_being_rebuilt(cluster, server) =>

@@ -235,7 +235,7 @@ fn demotion(
         // Without SSH its commits go on waiting, and status reports two writable servers.
         return Some(match cluster.definition.server(server).and_then(|it| it.ssh.as_ref()) {
             Some(_) => Next::Run(StepKind::Fence { vips: cluster.vips() }),
-            None => Next::NeedsOperator(Cause::ByHand),
+            None => Next::NeedsOperator(Cause::Unfenced),
         });
     }
     // An unfinished demotion may have left the server in `offline_mode`, so it is finished first.

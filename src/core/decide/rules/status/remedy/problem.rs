@@ -74,7 +74,11 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
         AttemptStuck { .. } => of(&tasks::of_attempt(case)),
         RowsMayBeLost { .. } => of(&aftercare::of_doubt(case, server)),
         PrimaryReadOnly { .. } => if_it_is(Goal::Open),
-        TwoWritable { .. } if next.goal().is_some() => of(&next),
+        TwoWritable { .. }
+            if next.goal().is_some() || next == Next::NeedsOperator(Cause::Unfenced) =>
+        {
+            of(&next)
+        }
         VipMisplaced { .. } => of(&tasks::of_vips(case)),
         MovedByHand { .. } if cluster.definition.policy.watch_only => Some(
             chosen(

@@ -116,6 +116,11 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
             "The managers' own transaction has not released the sessions, and no replica has received anything for 30 s. A \
              rotation of the binlog blocks them. Kill mysqld on SERVER with SIGKILL, and the managers fail over.",
         ),
+        Cause::Unfenced => now(
+            Action::KillMysqld,
+            "Commits may wait on SERVER, and the managers have no ssh login there. Kill its mysqld with SIGKILL, so that their \
+             clients get no OK, and start it again.",
+        ),
         Cause::DeadEnd => now(
             Action::Abandon,
             "The new primary is down too, and no server can replace it while this failover runs. Run {}, and then follow status.",
