@@ -6,6 +6,7 @@ mod identity;
 mod old_data;
 mod second_fault;
 mod tails;
+mod without_ssh;
 
 use std::time::Duration;
 
