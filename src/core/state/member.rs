@@ -333,8 +333,10 @@ impl ClusterState {
             Some(member) => {
                 member.trust_rows(|it| by.is_none() && it.ends_with_drain());
                 member.aside.take_if(|_| by.is_none());
+                if by.is_some() {
+                    member.drain_reason.clear();
+                }
                 (member.left_out, member.drain_ends_ms) = (by, None);
-                member.drain_reason.clear();
             }
             None => return refused(format!("server {server} is not defined")),
         }
