@@ -200,7 +200,7 @@ fn under_next_leader(
     let seen = after(case, lost);
     let left = Case { seen: &seen, ..case };
     let mut ranker = Ranker::new(left, Default::default());
-    let best = ranker.rank(&prospect::received(left)).best;
+    let best = ranker.rank(&prospect::received(left)).best.clone();
     let refusals = gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None);
     (best, refusals)
 }
