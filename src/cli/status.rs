@@ -64,16 +64,17 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         return show(&document, &args).map_err(unknown);
     };
     let pause = Duration::from_secs(seconds.into());
+    let mut shows_verdict = false;
     loop {
         let mut asked = pin!(look(&managers, args.cluster.as_deref()));
         let answer = async {
             if let Ok(seen) = tokio::time::timeout(OVERDUE, &mut asked).await {
                 return seen;
             }
-            if args.output == Output::Table {
+            if shows_verdict && args.output == Output::Table {
                 clear(&args);
                 println!(
-                    "UNKNOWN: no manager has answered for {} s; still asking",
+                    "UNKNOWN: the leading manager has not answered for {} s; still asking",
                     OVERDUE.as_secs()
                 );
             }
@@ -84,6 +85,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             _ = tokio::signal::ctrl_c() => return Ok(0),
         };
         clear(&args);
+        shows_verdict = seen.as_ref().is_ok_and(is_whole);
         match seen {
             Ok(document) => {
                 show(&document, &args)?;
@@ -95,6 +97,11 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             _ = tokio::signal::ctrl_c() => return Ok(0),
         }
     }
+}
+
+/// A manager that is cut off from the leader sees only its own part; another may see all.
+fn is_whole(document: &Document) -> bool {
+    read::<StatusDocument>(document).is_ok_and(|seen| seen.is_complete)
 }
 
 fn clear(args: &Args) {
@@ -110,9 +117,6 @@ pub(super) async fn look(managers: &Managers, cluster: Option<&str>) -> Result<D
         let ask = ask.clone();
         async move { there.status(ask).await }
     };
-    // One that is cut off from the leader sees only its own part; another may see all.
-    let is_whole =
-        |document: &Document| read::<StatusDocument>(document).is_ok_and(|seen| seen.is_complete);
     managers.ask_for(question, is_whole).await
 }
 

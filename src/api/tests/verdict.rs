@@ -50,7 +50,7 @@ fn status_without_the_leaders_answer_is_not_ok_and_advises_no_restore() {
 fn refusal_of_a_further_fault_is_shown_with_that_fault() {
     let mut seen = healthy();
     let votes = &mut seen.tally.as_mut().unwrap().ballots;
-    votes.values_mut().last().unwrap().age = Micros(60_000_000);
+    votes.values_mut().next_back().unwrap().age = Micros(60_000_000);
     let status = status(&Story::adopted().seen(seen));
     assert_eq!(status.clusters[0].ballots[2].answer, "silent");
     let text = print::glance(&status, Paint::Plain);

@@ -1,5 +1,6 @@
 //! Status and dry runs while managers are cut off or lost.
 
+use conclave_lab::Signal;
 use serde_json::Value;
 
 use super::super::stand;
@@ -8,6 +9,16 @@ use super::super::stand;
 fn manager_that_misses_a_server_is_named_and_a_minority_promises_nothing() {
     let lab = stand::lab();
     let mut group = stand::group(&lab, &[]);
+    let log = group.dir().join("watch.log");
+    let watch = group.start_logged(&["status", "--watch", "1"], &log).unwrap();
+    let shows = |text: &str| std::fs::read_to_string(&log).unwrap_or_default().contains(text);
+    stand::wait("the first status", || shows("app1 is "));
+    group.names().iter().for_each(|it| group.manager(it).unwrap().signal(Signal::SIGSTOP).unwrap());
+    stand::wait("the end of that status", || shows("UNKNOWN"));
+    group.names().iter().for_each(|it| group.manager(it).unwrap().signal(Signal::SIGCONT).unwrap());
+    drop(watch);
+    group.wait_healthy(stand::SOON).unwrap();
+
     let leader = group.leader().unwrap().unwrap();
     let followers: Vec<String> = group.names().into_iter().filter(|it| *it != leader).collect();
     lab.split(&followers[0], "db3").unwrap();
