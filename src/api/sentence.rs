@@ -83,7 +83,8 @@ pub fn refusal(refusal: &Refusal) -> ReasonDocument {
     advised(&"CLUSTER".into(), refusal, &refusal.remedy())
 }
 
-fn advised(
+/// A refusal for documents, with this remedy.
+pub(crate) fn advised(
     cluster: &ClusterName,
     refusal: &Refusal,
     advice: &conclave_core::model::advice::Advice,

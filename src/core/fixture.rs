@@ -528,6 +528,7 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
             .collect(),
         vips: BTreeMap::from([(vip().address, Ok(uuid(1)))]),
         progress_at: NOW,
+        lives: ended(),
         process: group.cluster().primary().map(|it| host_says(it, Process::Killed)),
         ..ClusterView::default()
     };
@@ -536,6 +537,11 @@ pub fn view(group: &Group, looks: impl IntoIterator<Item = Observation>) -> View
     let mut view = observer.empty_view(frame(group, NOW));
     view.clusters.insert("app1".into(), seen);
     view
+}
+
+/// Each host says that nothing starts its mysqld. That counts for a server that does not answer.
+pub fn ended() -> BTreeMap<ServerName, (Mono, crate::model::process::Life)> {
+    (1..=9).map(|it| (name(it), (NOW, crate::model::process::Life::Ended))).collect()
 }
 
 /// The answer of a server's host, directly after the server's last answer.

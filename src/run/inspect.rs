@@ -68,7 +68,7 @@ impl Supervisor {
             (Mono::default(), Mono::default(), Mono::default());
         let (mut uptime, mut was_leader, mut read) = (0, false, Read::default());
         let (mut routes, mut start_due) = (Routes::default(), Mono::default());
-        let mut paused_at = Mono::default();
+        let (mut paused_at, mut was_down) = (Mono::default(), false);
         self.live.begin_audits(cluster, server);
         loop {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
@@ -125,10 +125,12 @@ impl Supervisor {
             if agreed.pause.is_some() {
                 paused_at = SystemClock.now();
             }
-            if SystemClock.now() >= start_due {
+            let is_down = self.live.uptime(cluster, server).is_none();
+            let is_news = std::mem::replace(&mut was_down, is_down) != is_down;
+            if is_news || SystemClock.now() >= start_due {
                 let age = SystemClock.now().since(paused_at).min(RECENT_START);
                 Box::pin(inspector.skipped_start(&agreed, server, (is_leader, age))).await;
-                Box::pin(inspector.failed_start(&agreed, server, is_leader)).await;
+                Box::pin(inspector.last_start(&agreed, server, is_leader)).await;
                 start_due = SystemClock.now().plus(START_CHECK);
             }
             drop(agreed);
@@ -280,8 +282,8 @@ impl Inspector<'_> {
         }
     }
 
-    /// Notes why the last start of a server that does not answer has failed, whoever has asked for that start.
-    async fn failed_start(&self, cluster: &ClusterState, server: &ServerName, is_leader: bool) {
+    /// Notes whether a server that does not answer is starting, and why its last start has failed, whoever has asked for it.
+    async fn last_start(&self, cluster: &ClusterState, server: &ServerName, is_leader: bool) {
         let name = &cluster.definition.name;
         let (had_failed, has_login) = self.live.with_probes(name, |seen| {
             (seen.failed_starts.contains_key(server), seen.logins.get(server) == Some(&Ok(())))
@@ -292,7 +294,12 @@ impl Inspector<'_> {
             && self.live.uptime(name, server).is_none();
         let began = SystemClock.now();
         let error = match defined(cluster, server).filter(|_| is_due) {
-            Some(at) => self.remote.failed_start(&at, began.plus(HOST_AUDIT_DEADLINE)).await,
+            Some(at) => {
+                let (life, error) =
+                    self.remote.last_start(&at, began.plus(HOST_AUDIT_DEADLINE)).await;
+                self.live.with(name, |seen| _ = seen.lives.insert(server.clone(), (began, life)));
+                error
+            }
             None => None,
         };
         if had_failed || error.is_some() {

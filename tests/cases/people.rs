@@ -62,17 +62,24 @@ impl Dba<'_> {
         stand::writes_again(self.writer.borrow_mut().as_mut().unwrap(), stand::now());
     }
 
-    /// Waits for this code in status, and returns the words of the command in its remedy.
-    fn remedy(&self, code: &str) -> Vec<String> {
+    /// Waits for this code in status, and returns the first wanted action of its remedy.
+    fn action(&self, code: &str, is_wanted: fn(&Value) -> bool) -> Value {
         let find = |cluster: &Value| {
-            let mut all =
+            let all =
                 ["problems", "notes"].into_iter().filter_map(|it| cluster[it].as_array()).flatten();
-            all.find(|it| it["code"] == code).map(|it| it["remedy"].as_str().unwrap().to_owned())
+            let mut actions = all
+                .filter(|it| it["code"] == code)
+                .filter_map(|it| it["actions"].as_array())
+                .flatten();
+            actions.find(|it| is_wanted(it)).cloned()
         };
-        let text =
-            find(&self.group.wait_cluster(code, SOON, |it| find(it).is_some()).unwrap()).unwrap();
-        let command = text.split('`').find_map(|it| it.strip_prefix("conclave "));
-        command.unwrap_or_else(|| panic!("{text}")).split(' ').map(Into::into).collect()
+        find(&self.group.wait_cluster(code, SOON, |it| find(it).is_some()).unwrap()).unwrap()
+    }
+
+    /// The arguments of the command in the remedy for this code.
+    fn remedy(&self, code: &str) -> Vec<String> {
+        serde_json::from_value(self.action(code, |it| it["args"].is_array())["args"].clone())
+            .unwrap()
     }
 
     fn follow(&self, code: &str) {
@@ -147,7 +154,7 @@ fn procedures_on_a_replica_lose_no_write_and_need_at_most_the_printed_command() 
         dba.ends_protected("a reload from a dump");
 
         dba.reload(&primary, &replica, "sed '/^INSERT INTO .z. /,$d'");
-        dba.remedy("note.rows_in_doubt");
+        dba.action("note.rows_in_doubt", |_| true);
         let forecast = healing::wait_protected(dba.group).unwrap()["forecasts"][0]["to"].clone();
         assert_eq!((rows(&replica).unwrap(), forecast), ("0".into(), other.name().into()));
         assert_eq!(dba.group.cli("m1", &["verify", "app1"]).unwrap().status.code(), Some(4));
@@ -273,9 +280,7 @@ fn procedures_on_the_primary_lose_no_write_and_need_at_most_the_printed_command(
             let is_idle = cluster["chores"] == Value::Array(Vec::new());
             if is_idle
                 && stand::problems(&cluster).iter().all(|it| it == "problem.unlogged_import")
-                && cluster["problems"][0]["remedy"]
-                    .as_str()
-                    .is_some_and(|it| it.contains("`conclave "))
+                && cluster["problems"][0]["actions"][0]["kind"] == "rejoin"
             {
                 dba.follow("problem.unlogged_import");
             }

@@ -1,7 +1,7 @@
 //! Asks a host when it has started, and what has become of the last start of its mysqld.
 
 use conclave_core::{
-    model::{Micros, Mono, rewind::NO_START},
+    model::{Micros, Mono, process::Life, rewind::NO_START},
     ports::Place,
 };
 
@@ -20,14 +20,23 @@ impl SshPort {
         printed.lines().find_map(|it| it.strip_prefix("booted ")?.parse().ok())
     }
 
-    /// The first error of the last start of a server's mysqld, if the host says that this start has failed.
-    pub(crate) async fn failed_start(&self, place: &Place, deadline: Mono) -> Option<String> {
+    /// The state of a server's mysqld, and the first error of its last start if that start has failed.
+    pub(crate) async fn last_start(&self, place: &Place, deadline: Mono) -> (Life, Option<String>) {
         let unit = place.server.service.as_deref().unwrap_or_default();
         let values = assign(&[("unit", unit), ("data_dir", &place.server.data_dir)]);
-        let script =
-            format!("{values}{MYSQLD}{FIND}{}{}", unit::failed_start(), script!("last_start.sh"));
-        let printed = self.ask(place, "read mysqld's last start", script, deadline).await.ok()?;
-        printed.lines().find_map(|it| it.strip_prefix(NO_START)).map(str::to_owned)
+        let (life, last) = (script!("life.sh"), script!("last_start.sh"));
+        let script = format!("{values}{MYSQLD}{FIND}{}{life}{last}", unit::failed_start());
+        let printed = self.ask(place, "read mysqld's last start", script, deadline).await;
+        let after = |word: &str| {
+            printed.as_ref().ok()?.lines().find_map(|it| it.strip_prefix(word).map(str::to_owned))
+        };
+        let life = match after("life ").as_deref() {
+            Some("starting") => Life::Starting,
+            Some("running") => Life::Running,
+            Some("ended") => Life::Ended,
+            Some(_) | None => Life::Unknown,
+        };
+        (life, after(NO_START))
     }
 
     /// Whether a fence has kept the last start of this unit from running, and that start is younger than `age`.

@@ -193,7 +193,11 @@ fn forecast(
         code: forecast.code.clone(),
         to: forecast.to.as_ref().map(ToString::to_string),
         catch_up_ms: Some(forecast.catch_up_ms.0 / 100 * 100).filter(|ms| *ms > 0),
-        refusals: refusals(view, cluster, &forecast.refusals),
+        refusals: Vec::from_iter(forecast.refusals.iter().map(|it| {
+            let advice =
+                conclave_core::decide::rules::status::remedy::of_forecast(view, cluster, it);
+            sentence::advised(cluster, it, &advice)
+        })),
         failing_publishers: failing.to_vec(),
         possible_loss: forecast.possible_loss.map(|it| it.words().into()),
         awaits_probes: forecast.awaits_probes,

@@ -151,6 +151,8 @@ pub struct ClusterView {
     pub skipped_starts: BTreeSet<ServerName>,
     /// The servers whose hosts say that the last start of mysqld has failed: when this leader asked, and that start's first error.
     pub failed_starts: BTreeMap<ServerName, (Mono, String)>,
+    /// When this leader last asked the host of a server that does not answer, and the answer.
+    pub lives: BTreeMap<ServerName, (Mono, crate::model::process::Life)>,
     /// When this manager last saw the primary writable.
     pub seen_writable: Option<Mono>,
     /// The start time of its mysqld then.

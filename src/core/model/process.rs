@@ -19,6 +19,18 @@ pub enum Process {
     Gone,
 }
 
+/// What a host says about its mysqld, which does not answer the managers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Life {
+    /// systemd is starting it, or is about to.
+    Starting,
+    Running,
+    /// It does not run, and nothing starts it.
+    Ended,
+    /// The host has not answered.
+    Unknown,
+}
+
 /// What the host's answers show since the primary's last answer over SQL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {

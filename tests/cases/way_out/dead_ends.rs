@@ -49,7 +49,10 @@ fn operator_abandons_a_stuck_promotion_and_resumes_the_cluster() {
     assert!(say(&group, &["abandon", "app1"]).1.contains("nothing was done"));
     let mut writer = stand::slow_writer(&lab);
     let (candidate, _) = hold_promotion(&lab, &group);
-    follow(&group, &say(&group, &["cluster", "remove", "app1", "--yes"]).1, "abandon");
+    follow(
+        &group,
+        &super::named(&say(&group, &["cluster", "remove", "app1", "--yes"]).1, "abandon app1"),
+    );
     let cluster = group.cluster().unwrap();
     assert!(cluster["attempt"].is_null() && cluster["primary"] == candidate.name(), "{cluster}");
     assert!(stand::report(&group)["outcome_sentence"].to_string().contains("abandoned by"));
@@ -66,12 +69,12 @@ fn operators_word_supersedes_an_automatic_failover_that_cannot_fence() {
     let lab = stand::lab_of(LabSpec { servers: 2, ..LabSpec::default() });
     server(&lab, "db1").sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF").unwrap();
     let group = stand::group_in(&lab, "fenced", &[]);
-    let remedy = wait_reason(&group, "gate.no_fence", "")["remedy"].clone();
+    let command = super::wait_command(&group, "gate.no_fence", "--old-primary-is-dead");
     server(&lab, "db1").power_off().unwrap();
     group
         .wait_cluster("waiting for the automatic failover", SOON, |it| it["attempt"].is_object())
         .unwrap();
-    follow(&group, remedy.as_str().unwrap(), "--old-primary-is-dead");
+    follow(&group, &command);
     assert_eq!(stand::report(&group)["epoch"], 2);
     stand::nothing_lost(&lab, stand::writer(&lab), "db2");
 }

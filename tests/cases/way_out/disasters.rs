@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{follow, printed, say, server, stand, wait_reason};
+use super::{follow_status, named, say, server, stand, wait_reason};
 use crate::cases::{rebuild::Heirs, stand::SOON};
 
 #[test]
@@ -15,10 +15,10 @@ fn operator_accepts_the_possible_loss_after_a_power_cut_of_everything() {
     ["db2", "db3"].iter().for_each(|name| server(&lab, name).power_on(true).unwrap());
     group.names().iter().for_each(|name| group.start(name).unwrap());
     stand::wait_problem(&group, "problem.primary_down");
-    let refusal = wait_reason(&group, "gate.no_coverage", "db2 and db3");
+    wait_reason(&group, "gate.no_coverage", "db2 and db3");
     assert_eq!(say(&group, &["failover", "app1", "--old-primary-is-dead", "--yes"]).0, Some(1));
 
-    let said = follow(&group, refusal["remedy"].as_str().unwrap(), "--accept-loss");
+    let said = follow_status(&group, "gate.no_coverage", "--accept-loss");
     assert!(
         said.contains(
             "--accept-loss overrides gate.no_coverage: a failover could lose committed writes"
@@ -52,7 +52,8 @@ fn last_server_is_promoted_by_a_new_group_and_the_returning_site_stays_read_only
     let (code, said) = heirs.rebuild_with(&group, &[&file, "--anyway"]);
     assert_eq!(code, Some(0), "{said}");
     let remedy = heirs.say(&group, &["failover", "app1", "--yes"]).1;
-    let (code, said) = heirs.say(&group, &printed(&remedy, "--accept-loss"));
+    let command = named(&remedy, "failover app1 --old-primary-is-dead --accept-loss");
+    let (code, said) = heirs.say(&group, &super::words(&command));
     assert!(code == Some(0) && said.contains("gate.too_few_ackers"), "{said}");
     let writer = stand::writer(&lab);
     let marks = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME LIKE 'claim-%'";

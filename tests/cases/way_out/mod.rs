@@ -24,43 +24,60 @@ fn say(group: &Group<'_>, args: &[&str]) -> (Option<i32>, String) {
     (output.status.code(), text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// Waits until status shows a problem or a refusal with this code and these words, and returns it.
-fn wait_reason(group: &Group<'_>, code: &str, words: &str) -> Value {
+/// Waits until `pick` takes a problem or a refusal with this code.
+fn wait_for<T>(group: &Group<'_>, code: &str, what: &str, pick: impl Fn(&Value) -> Option<T>) -> T {
     let find = |cluster: &Value| {
         let forecasts = cluster["forecasts"].as_array().into_iter().flatten();
         let lists = forecasts.map(|it| &it["refusals"]).chain([&cluster["problems"]]);
-        let mut reasons = lists.filter_map(Value::as_array).flatten();
-        reasons
-            .find(|it| it["code"] == code && it["sentence"].as_str().unwrap().contains(words))
-            .cloned()
+        lists.filter_map(Value::as_array).flatten().filter(|it| it["code"] == code).find_map(&pick)
     };
     let cluster =
-        group.wait_cluster(&format!("waiting for {code}: {words}"), SOON, |it| find(it).is_some());
+        group.wait_cluster(&format!("waiting for {code}: {what}"), SOON, |it| find(it).is_some());
     find(&cluster.unwrap()).unwrap()
 }
 
-/// The command between backticks that contains `words`, without the program's name, and confirmed where it would ask.
-fn printed<'a>(text: &'a str, words: &str) -> Vec<&'a str> {
-    let command = text.split('`').find(|it| it.starts_with("conclave ") && it.contains(words));
-    let mut args: Vec<&str> = command
-        .unwrap_or_else(|| panic!("no command with {words} in: {text}"))
-        .split(' ')
-        .skip(1)
-        .collect();
-    args.extend(["failover", "switchover"].contains(&args[0]).then_some("--yes"));
-    args
+/// Waits until status shows a problem or a refusal with this code and these words, and returns it.
+fn wait_reason(group: &Group<'_>, code: &str, words: &str) -> Value {
+    wait_for(group, code, words, |it| it["sentence"].as_str()?.contains(words).then(|| it.clone()))
 }
 
-/// Runs that command of a remedy, and expects it to be accepted.
-fn follow(group: &Group<'_>, remedy: &str, words: &str) -> String {
-    let (code, text) = say(group, &printed(remedy, words));
-    assert_eq!(code, Some(0), "{remedy}\n{text}");
+/// The arguments of the reason's command that has this one, confirmed where the command would ask.
+fn arguments(reason: &Value, argument: &str) -> Option<Vec<String>> {
+    let all = reason["actions"].as_array()?.iter();
+    let mut commands =
+        all.filter_map(|it| serde_json::from_value::<Vec<String>>(it["args"].clone()).ok());
+    let mut found = commands.find(|it| it.iter().any(|it| it == argument))?;
+    let asks = ["failover", "switchover"].contains(&&*found[0]);
+    found.extend(asks.then(|| "--yes".to_owned()));
+    Some(found)
+}
+
+/// Waits until the remedy for this code has a command with this argument.
+fn wait_command(group: &Group<'_>, code: &str, argument: &str) -> Vec<String> {
+    wait_for(group, code, argument, |it| arguments(it, argument))
+}
+
+fn words(command: &[String]) -> Vec<&str> {
+    command.iter().map(String::as_str).collect()
+}
+
+/// Runs a command of a remedy, and expects it to be accepted.
+fn follow(group: &Group<'_>, command: &[String]) -> String {
+    let (code, text) = say(group, &words(command));
+    assert_eq!(code, Some(0), "{command:?}\n{text}");
     text
 }
 
 /// Runs a command of the remedy that status prints for this code.
-fn follow_status(group: &Group<'_>, code: &str, words: &str) -> String {
-    follow(group, wait_reason(group, code, "")["remedy"].as_str().unwrap(), words)
+fn follow_status(group: &Group<'_>, code: &str, argument: &str) -> String {
+    follow(group, &wait_command(group, code, argument))
+}
+
+/// Checks that a refused command names this one, and returns the arguments of the latter.
+fn named(refusal: &str, line: &str) -> Vec<String> {
+    assert!(refusal.contains(&format!("`conclave {line}`")), "{refusal}");
+    let asks = line.starts_with("failover") || line.starts_with("switchover");
+    line.split(' ').chain(asks.then_some("--yes")).map(Into::into).collect()
 }
 
 fn server(lab: &Lab, name: &str) -> Host {

@@ -14,7 +14,10 @@ fn primary(group: &Group<'_>) -> String {
 fn remedies_of_a_refused_failover_replace_the_primary() {
     let lab = stand::lab();
     let group = stand::group(&lab, &[]);
-    follow(&group, &say(&group, &["failover", "app1", "--yes"]).1, "switchover");
+    follow(
+        &group,
+        &super::named(&say(&group, &["failover", "app1", "--yes"]).1, "switchover app1"),
+    );
     let second = primary(&group);
     assert_ne!(second, "db1");
 
@@ -54,6 +57,8 @@ fn remedies_of_a_refused_failover_replace_the_primary() {
 
     server(&lab, &fourth).kill_mysqld().unwrap();
     stand::wait_problem(&group, "problem.primary_down");
+    let starts = |it: &serde_json::Value| it["headline"]["actions"][0]["kind"] == "start_mysqld";
+    group.wait_cluster("waiting for the host's word", SOON, starts).unwrap();
     let said = say(&group, &["status", "app1"]).1;
     assert!(
         said.contains(&format!("Start mysqld on {fourth}")) && !said.contains("--accept-loss"),
@@ -74,13 +79,12 @@ fn remedy_of_lost_ackers_replaces_a_primary_that_they_cannot_reach() {
     let mut writer = stand::slow_writer(&lab);
     lab.split("db1", "db2").unwrap();
     lab.split("db1", "db3").unwrap();
-    let remedy = wait_reason(&group, "problem.last_acker_lost", "")["remedy"].clone();
+    let command = super::wait_command(&group, "problem.last_acker_lost", "failover");
     assert!(
         say(&group, &["status", "app1"]).1.contains("app1 is NOT protected: commits on db1 hang")
     );
-    let command = super::printed(remedy.as_str().unwrap(), "failover");
     stand::wait("the ackers to have stayed away for five seconds", || {
-        say(&group, &command).0 == Some(0)
+        say(&group, &super::words(&command)).0 == Some(0)
     });
     stand::writes_again(&mut writer, stand::now());
     stand::nothing_lost(&lab, writer, &stand::new_primary(&group, "db1"));

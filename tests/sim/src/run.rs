@@ -44,6 +44,7 @@ impl Run {
         run.world(|world| {
             world.trace = setup.trace.then(Vec::new);
             world.upgrade(setup.format);
+            world.has_units = setup.has_units;
             (0..world.servers.len())
                 .filter(|_| setup.has_units)
                 .for_each(|ix| world.run_unit(ix, 0));

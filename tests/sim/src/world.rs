@@ -101,6 +101,10 @@ pub struct World {
     pub held: BTreeMap<(Owner, Ix), Held>,
     /// Managers look in advance whether they can log in to the hosts, and rely on it.
     pub knows_hosts: bool,
+    /// systemd runs each mysqld.
+    pub has_units: bool,
+    /// No person acts from now on, so the invariant `needless` samples status. The function may falsify each sample.
+    pub unattended: Option<fn(&mut conclave_search::Status)>,
     /// Servers that another one stands in for at their address.
     pub away: BTreeMap<Ix, Server>,
     /// What an administrator wrote on replicas.
@@ -185,6 +189,8 @@ impl World {
             uploads: BTreeMap::new(),
             held: BTreeMap::new(),
             knows_hosts: false,
+            has_units: false,
+            unattended: None,
             away: BTreeMap::new(),
             errant: Vec::new(),
             touched: Default::default(),

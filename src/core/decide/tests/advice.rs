@@ -4,13 +4,21 @@ use super::{facts_of, seen};
 use crate::{
     decide::{
         View,
+        case::Case,
         rules::{
             failover::request,
+            repair::tasks,
+            server::next::{Awaited, Next},
             status::{forecast, headline, problem, remedy},
         },
     },
     fixture::*,
-    model::{Answer, Applier, Epoch, Hearing, Micros, Mono, Observation, Problem, Receiver},
+    model::{
+        Answer, Applier, Epoch, Hearing, Micros, Mono, Observation, Problem, Receiver, StepId,
+        advice::{Action, Goal},
+        process::Life,
+    },
+    state::Standing,
 };
 
 /// The headline's remedy, and the code and the remedy of each problem that is no consequence.
@@ -112,4 +120,39 @@ fn server_that_does_not_start_has_one_entry_with_its_error() {
     seen(&mut view).failed_starts.insert(name(3), (NOW, "[ERROR] unknown variable 'a=1'".into()));
     let remedy = "Remove the cause of that error. Then start mysqld on db3.";
     assert_eq!(told(&view).1, [("problem.start_failed", remedy.into())]);
+}
+
+/// The actions for the first problem with this code.
+fn actions(view: &View, code: &str) -> Vec<Action> {
+    let problems = problem::list(view, &"app1".into());
+    let found =
+        problems.iter().find(|it| it.code() == code).unwrap_or_else(|| panic!("{problems:?}"));
+    remedy::of_problem(view, &"app1".into(), found).actions().cloned().collect()
+}
+
+#[test]
+fn start_of_mysqld_is_advised_only_if_its_host_does_not_start_it() {
+    let mut view = view(&Group::adopted(), healthy());
+    seen(&mut view).observations.insert(name(3), no_look(3));
+    for (life, action) in [
+        (None, Action::Wait(Goal::Check)),
+        (Some(Life::Starting), Action::Wait(Goal::Start)),
+        (Some(Life::Running), Action::Repair),
+        (Some(Life::Ended), Action::StartMysqld),
+    ] {
+        seen(&mut view).lives = life.map(|it| (name(3), (NOW, it))).into_iter().collect();
+        assert_eq!(actions(&view, "problem.server_unreachable"), [action], "{life:?}");
+    }
+}
+
+#[test]
+fn wait_for_a_probe_carries_its_goal() {
+    let mut group = Group::adopted();
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().standing =
+        Standing::Former { vips_dropped: true };
+    let mut view = view(&group, healthy());
+    seen(&mut view).ended.insert(StepId { epoch: Epoch(0), seq: 1 }, NOW.plus(Micros(1)));
+    let next = tasks::of_server(Case::of(&view, &"app1".into()).unwrap(), &name(3));
+    assert_eq!(next, Next::Wait(Awaited::Probe, Goal::Replicate));
+    assert_eq!(actions(&view, "problem.former"), [Action::Wait(Goal::Rejoin)]);
 }

@@ -27,11 +27,13 @@ pub fn is_protected(cluster: &Value) -> bool {
 /// The command at the top of status, or else the first one in its remedies. A first pass of `verify` is a chore of its own.
 fn printed_command(cluster: &Value) -> Option<String> {
     let all = ["problems", "notes"].into_iter().filter_map(|it| cluster[it].as_array()).flatten();
-    let remedies =
-        all.filter(|it| it["code"] != "note.never_verified").filter_map(|it| it["remedy"].as_str());
-    let top = cluster["headline"]["command"].as_str().into_iter();
-    let mut parts = top.chain(remedies.flat_map(|it| it.split('`')));
-    parts.find_map(|it| it.strip_prefix("conclave ")).map(Into::into)
+    let reasons = all.filter(|it| it["code"] != "note.never_verified");
+    let top = Some(&cluster["headline"]).filter(|it| it["command"].is_string());
+    let mut actions =
+        top.into_iter().chain(reasons).filter_map(|it| it["actions"].as_array()).flatten();
+    actions.find_map(|it| {
+        Some(serde_json::from_value::<Vec<String>>(it["args"].clone()).ok()?.join(" "))
+    })
 }
 
 impl Dba {

@@ -13,6 +13,7 @@ mod establish;
 mod goals;
 mod identity;
 mod intent;
+mod needless;
 mod no_return;
 mod one_attempt;
 mod one_primary;
@@ -165,6 +166,7 @@ impl Checker {
             Box::new(publication::Publication::default()),
             Box::new(published::Published::default()),
             Box::new(places::Places),
+            Box::new(needless::Needless::default()),
             Box::new(witnesses::Witnesses::default()),
         ];
         match mode {

@@ -6,6 +6,7 @@ mod alarm;
 mod audit;
 mod ballot;
 mod lead;
+mod life;
 mod ping;
 mod poll;
 mod rest;
@@ -248,6 +249,7 @@ impl World {
             self.sim.spawn(owner, ctx.clone().ping_loop(id, line));
         }
         self.sim.spawn(owner, ctx.clone().report_loop(id));
+        self.sim.spawn(owner, ctx.clone().life_loop(id));
         for ix in 0..self.servers.len() {
             self.sim.spawn(owner, ctx.clone().poll_loop(id, ix));
             self.sim.spawn(owner, ctx.clone().audit_loop(id, ix));

@@ -73,11 +73,12 @@ impl World {
         let entry = reasons.iter().zip(&top.is_consequence).find(|it| !it.1).map(|it| it.0.clone());
         let shown = forecasts.iter().flat_map(|it| &it.refusals).map(|it: &Refusal| (it, true));
         for (it, is_shown) in shown.chain(present.iter().map(|it| (it, false))) {
+            let of = if is_shown { remedy::of_forecast } else { remedy::of_refusal };
             reasons.push(reason(
                 it.code(),
                 it.server(),
                 it.sentence(),
-                &remedy::of_refusal(view, name, it),
+                &of(view, name, it),
                 is_shown,
             ));
         }

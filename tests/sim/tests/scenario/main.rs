@@ -33,6 +33,7 @@ mod second;
 mod silence;
 mod step;
 mod switchover;
+mod unattended;
 mod vip;
 mod witness;
 

@@ -61,6 +61,10 @@ pub(crate) enum Cause {
     Drained,
     /// Its mysqld does not answer, and the managers do not start it.
     Down,
+    /// Its mysqld runs, and does not answer.
+    Mute,
+    /// Its host does not answer either.
+    HostLost,
     /// An operator has stopped its unit while it was the primary.
     Stopped,
     /// The managers take it back only after `conclave rejoin`.

@@ -1,9 +1,15 @@
-//! Says why a server's mysqld does not start, in its own words.
+//! Says whether the mysqld of a server that does not answer is starting, and why it does not start, in its own words.
 
-use super::member;
+use super::{
+    hosts, member,
+    next::{Awaited, Cause, Next},
+    reach,
+};
 use crate::{
     decide::case::Case,
-    model::{Micros, ServerName, StepRun, rewind::NO_START},
+    model::{
+        Micros, Mono, Route, ServerName, StepRun, advice::Goal, process::Life, rewind::NO_START,
+    },
 };
 
 /// Pause between a step and the repetition of a start that has failed after that step.
@@ -11,6 +17,34 @@ const REPEAT: Micros = Micros(5_000_000);
 
 /// A start that runs for longer is past the failure of an earlier one.
 const EARLY: Micros = Micros(10_000_000);
+
+/// The host's answer about a mysqld that does not answer, unless it is older than the outage or than `since`.
+pub(crate) fn life(case: Case<'_>, server: &ServerName, since: Option<&Mono>) -> Option<Life> {
+    let Case { view, seen, .. } = case;
+    let routes = [
+        seen.lost.get(&Route::Server(server.clone())),
+        seen.regained.get(&Route::Host(server.clone())),
+    ];
+    let oldest = routes.into_iter().flatten().chain(since).chain([&view.leads_since]).max()?;
+    seen.lives.get(server).filter(|it| it.0 >= *oldest).map(|it| it.1)
+}
+
+/// What happens to a mysqld that the managers do not start. Its host may start it, so only the host's word calls for an operator.
+pub(crate) fn by_host(case: Case<'_>, server: &ServerName, cause: Cause) -> Next {
+    let has_ssh = case.cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
+    if !has_ssh || hosts::is_silent(case, server) {
+        return Next::NeedsOperator(cause);
+    }
+    match life(case, server, None) {
+        None => Next::Wait(Awaited::Probe, Goal::Check),
+        Some(Life::Starting) => Next::Wait(Awaited::Start, Goal::Start),
+        Some(Life::Running) => Next::NeedsOperator(Cause::Mute),
+        Some(Life::Unknown) if !reach::refuses_managers(case, server) => {
+            Next::NeedsOperator(Cause::HostLost)
+        }
+        Some(Life::Ended | Life::Unknown) => Next::NeedsOperator(cause),
+    }
+}
 
 /// The first error of the last start of a server that does not answer, if that start has failed.
 pub fn failure<'a>(case: Case<'a>, server: &ServerName) -> Option<&'a str> {

@@ -9,7 +9,7 @@ use crate::{
             detection::verdict,
             repair::{heal, verify},
             server::{
-                doubt, errant, fitness,
+                doubt, errant, fitness, hosts,
                 next::{Awaited, Cause, Next},
             },
         },
@@ -147,8 +147,8 @@ pub(crate) fn of_interval(case: Case<'_>) -> Next {
 /// Whether the server may be in service again without a command. A host or a network may return by itself.
 fn may_heal(case: Case<'_>, server: &ServerName) -> bool {
     match of_server(case, server) {
-        Next::NeedsOperator(Cause::Drained | Cause::CutOff) => true,
-        Next::NeedsOperator(_) => false,
+        Next::NeedsOperator(Cause::Drained | Cause::CutOff | Cause::Mute | Cause::HostLost) => true,
+        Next::NeedsOperator(_) => hosts::is_silent(case, server),
         _ => true,
     }
 }

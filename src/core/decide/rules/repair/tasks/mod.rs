@@ -23,7 +23,7 @@ use self::{
     server::{is_seen_as_it_is, keeps_a_fence},
 };
 pub(crate) use self::{
-    outage::{is_lasting, of_attempt, of_primary, of_vips},
+    outage::{is_lasting, of_attempt, of_primary, of_vips, work},
     server::of_server,
 };
 use crate::{

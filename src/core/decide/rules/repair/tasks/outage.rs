@@ -91,3 +91,20 @@ pub(crate) fn of_vips(case: Case<'_>) -> Next {
         false => Next::NeedsOperator(Cause::ByHand),
     }
 }
+
+/// The goal of work that the managers are doing now, and that waits for no host or server to return.
+pub(crate) fn work(case: Case<'_>) -> Option<Goal> {
+    case.cluster.members.keys().find_map(|server| {
+        let next = if case.cluster.is_primary(server) {
+            of_primary(case)
+        } else {
+            of_server(case, server)
+        };
+        let stands_still = matches!(
+            next,
+            Next::Retry(_) | Next::Wait(Awaited::Host | Awaited::Primary | Awaited::OtherServer, _)
+        );
+        let is_well = case.cluster.is_primary(server) && of_server(case, server) == Next::InService;
+        next.goal().filter(|_| !stands_still && !is_well)
+    })
+}

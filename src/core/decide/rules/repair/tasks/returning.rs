@@ -16,7 +16,7 @@ use crate::{
     },
     model::{
         Actor, Discard, Findings, GtidSet, Saved, ServerFacts, ServerName, StepKind, StepRecord,
-        advice::Goal,
+        advice::Goal, process::Life,
     },
     state::{ClusterState, Member, Standing},
 };
@@ -65,11 +65,21 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
     else {
         return match member.standing {
             _ if member.left_out.is_some() => Next::NeedsOperator(Cause::Drained),
-            Standing::Former { .. } => heal::start(case, server),
+            Standing::Former { .. } => match heal::start(case, server) {
+                // A request in time saves a copy.
+                Next::NeedsOperator(Cause::NoRequest)
+                    if rewind::applies(case, server).is_none() =>
+                {
+                    start::by_host(case, server, Cause::NoRequest)
+                }
+                next => next,
+            },
             _ if seen.observations.get(server).is_none_or(|it| it.seen.is_ok()) => {
                 Next::Wait(Awaited::Probe, Goal::Check)
             }
-            Standing::Member | Standing::Quarantined { .. } => Next::NeedsOperator(Cause::Down),
+            Standing::Member | Standing::Quarantined { .. } => {
+                start::by_host(case, server, Cause::Down)
+            }
         };
     };
     let is_host_silent = matches!(seen.logins.get(server), Some(Err(_)));
@@ -92,17 +102,23 @@ pub(super) fn down(case: Case<'_>, (server, member): (&ServerName, &Member)) -> 
         {
             return match start::is_to_be_repeated(case, server) {
                 true => Next::Run(StepKind::StartServer),
+                false
+                    if start::life(case, server, seen.ended.values().max())
+                        == Some(Life::Ended) =>
+                {
+                    Next::NeedsOperator(Cause::Down)
+                }
                 false => Next::Wait(Awaited::Start, Goal::Rejoin),
             };
         }
-        _ => return Next::NeedsOperator(Cause::Down),
+        _ => return start::by_host(case, server, Cause::Down),
     }
     // Without a service, only a mysqld that a fence has killed can be started.
     let was_killed = request.actor == Actor::Group
         && request.discard == Discard::Nothing
         && defined.ssh.is_some();
     if !was_killed && !member::can_start(defined) {
-        return Next::NeedsOperator(Cause::Down);
+        return start::by_host(case, server, Cause::Down);
     }
     match rewind::next(case, server) {
         Some(_) if is_host_silent => Next::Wait(Awaited::Host, Goal::Start),

@@ -48,7 +48,7 @@ pub(crate) fn of_server(case: Case<'_>, server: &ServerName) -> Next {
 fn decide(case: Case<'_>, server: &ServerName, is_fresh: bool) -> Next {
     let Case { cluster, seen, .. } = case;
     let Some((primary, member)) = cluster.primary().zip(cluster.members.get(server)) else {
-        return Next::Wait(Awaited::Primary, Goal::Check);
+        return Next::NeedsOperator(Cause::ByHand);
     };
     if cluster.attempt.is_some() {
         return Next::Wait(Awaited::Attempt, Goal::Check);

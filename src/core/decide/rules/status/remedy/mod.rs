@@ -7,7 +7,7 @@ mod server;
 
 pub use self::{
     problem::{of_note, of_problem},
-    refusal::of_refusal,
+    refusal::{of_forecast, of_refusal},
 };
 pub(crate) use self::{
     refusal::{end_of_hold, failover, helpful_undrain, server_to_start},

@@ -92,7 +92,9 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
             Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) => {
                 of_request(case, server, Some(problem))
             }
-            Next::NeedsOperator(Cause::Paused | Cause::Down) => of(&next),
+            Next::NeedsOperator(Cause::Paused | Cause::Down | Cause::Mute | Cause::HostLost) => {
+                of(&next)
+            }
             Next::NeedsOperator(_) => None,
             next => of(&next),
         },

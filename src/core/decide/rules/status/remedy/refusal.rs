@@ -29,6 +29,14 @@ pub fn of_refusal(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice 
     advice.unwrap_or_else(|| refusal.remedy()).on(refusal.server())
 }
 
+/// [`of_refusal`] for a forecast. The managers' present work may end that refusal, or the need for a failover.
+pub fn of_forecast(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice {
+    let advice = of_refusal(view, name, refusal);
+    let work = Case::of(view, name).filter(|_| advice.has_command()).and_then(tasks::work);
+    let words = "The managers check this again after their present work.";
+    work.map_or(advice, |goal| crate::model::advice::now(Action::Wait(goal), words))
+}
+
 /// `None`: the refusal's own remedy.
 fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     if let Some(server) = helpful_undrain(case, refusal) {

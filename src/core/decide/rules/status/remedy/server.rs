@@ -37,7 +37,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         Next::Wait(Awaited::Votes, _) => now(Action::Wait(goal), "The managers fail over if a majority confirms that SERVER is down.")
             .or(Action::Repair, "If it runs, check the network, max_connections, and the managers' MySQL account and password."),
         _ if goal == Goal::Failover => wait(goal),
-        Next::Wait(Awaited::Primary, _) if case.cluster.is_primary(server) => once("the primary takes writes"),
+        Next::Wait(Awaited::Primary, Goal::MoveVip | Goal::Compare) => once("the primary takes writes"),
         Next::Wait(Awaited::Healing, _) => once("every server replicates").say("No command is needed."),
         _ if hosts::is_silent(case, server) => now(Action::BringHostBack, "Bring the host of SERVER back.")
             .and(Action::Wait(goal), "The managers then take SERVER back without a command."),
@@ -47,7 +47,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         Next::Wait(Awaited::OtherServer, _) => once("another server answers"),
         Next::Wait(Awaited::Start, _) => now(
             Action::Wait(goal),
-            "mysqld is starting on SERVER, and its crash recovery can take long. No command is needed. Its error log shows the progress.",
+            "mysqld is starting on SERVER, and its crash recovery can take long. No command is needed. If this lasts, read its error log.",
         ),
         // An SSH session outlasts its host by some seconds.
         _ if case.facts(server).is_none() && !matches!(goal, Goal::Check | Goal::Copy) => {
@@ -67,21 +67,14 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
         }
         Cause::Drained => now(Action::Undrain, "When SERVER may return to service, run {}."),
         Cause::Stopped => Problem::Stopped { server: server.clone() }.remedy(),
-        Cause::Down if hosts::is_silent(case, server) => now(
-            Action::BringHostBack,
-            "The host of SERVER does not answer either. Bring that host back.",
-        ),
-        Cause::Down if reach::refuses_managers(case, server) => {
-            now(Action::StartMysqld, "Start mysqld on SERVER.")
+        Cause::Down if hosts::is_silent(case, server) => return of_cause(case, server, Cause::HostLost),
+        Cause::HostLost => now(Action::BringHostBack, "The host of SERVER does not answer either. Bring that host back, with its mysqld."),
+        Cause::Down | Cause::Mute if reach::answers_with_error(case, server) => {
+            "mysqld runs on SERVER, and answers the managers with an error. Remove its cause.".into()
         }
-        Cause::Down if reach::answers_with_error(case, server) => {
-            "mysqld runs on SERVER, and answers the managers with an error. Remove its cause."
-                .into()
-        }
-        Cause::Down => now(Action::StartMysqld, "Start mysqld on SERVER.").or(
-            Action::Repair,
-            "If it runs, check the network and the managers' MySQL account and password.",
-        ),
+        Cause::Mute => "mysqld runs on SERVER, and does not answer the managers. Read its error log, and check the network.".into(),
+        Cause::Down if reach::refuses_managers(case, server) => now(Action::StartMysqld, "Start mysqld on SERVER."),
+        Cause::Down => Problem::ServerUnreachable { server: server.clone(), why: String::new() }.remedy(),
         Cause::Unheard => Advice::from(
             "A replica receives from SERVER, so its mysqld runs. Check the network, max_connections, and the managers' MySQL \
              account and password.",
