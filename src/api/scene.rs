@@ -576,6 +576,10 @@ pub fn looks(looks: Vec<(&str, Result<ServerFacts, String>)>) -> ClusterView {
     let observations: BTreeMap<_, _> = looks.into_iter().map(observe).collect();
     ClusterView {
         vouched: observations.keys().cloned().collect(),
+        lives: observations
+            .keys()
+            .map(|it| (it.clone(), (NOW, conclave_core::model::process::Life::Ended)))
+            .collect(),
         observations,
         seen_writable: Some(NOW),
         ..ClusterView::default()

@@ -1,6 +1,9 @@
 //! The fence against systemd.
 
+use std::cell::Cell;
+
 use conclave_lab::{Group, GroupSpec, Lab, Process};
+use serde_json::Value;
 
 use super::{
     super::{fence::redefine, modes},
@@ -89,4 +92,33 @@ fn unit_that_stops_mysqld_with_sigterm_is_a_risk_in_quorum_mode() {
     );
     db2.stop_unit_with_sigkill().unwrap();
     group.wait_healthy(SOON).unwrap();
+}
+
+#[test]
+fn status_advises_a_start_only_if_systemd_does_not_start_mysqld() {
+    let lab = modes::lab();
+    let (_systemd, group) = under_systemd(&lab, "automatic = false");
+    let db1 = lab.host("db1").unwrap();
+    let actions = |cluster: &Value| {
+        let reasons =
+            cluster["problems"].as_array().into_iter().flatten().chain([&cluster["headline"]]);
+        reasons.filter_map(|it| it["actions"].as_array()).flatten().cloned().collect::<Vec<Value>>()
+    };
+    let slow = "[Service]\nRestartSec=0\nExecStartPre=/bin/sleep 5\n";
+    std::fs::write(db1.srv().join(FOLDER).join("slow.conf"), slow).unwrap();
+    db1.systemctl(&["daemon-reload"]).unwrap();
+    db1.systemctl(&["kill", "--signal=KILL", "mysql"]).unwrap();
+    let has_awaited_start = Cell::new(false);
+    let is_over = |cluster: &Value| {
+        let all = actions(cluster);
+        assert!(all.iter().all(|it| it["is_command"] == false), "{cluster:#}");
+        has_awaited_start
+            .set(has_awaited_start.get() || all.iter().any(|it| it["goal"] == "start"));
+        has_awaited_start.get() && cluster["problems"][0].is_null()
+    };
+    group.wait_cluster("waiting for systemd's start", SOON, is_over).unwrap();
+
+    db1.systemctl(&["stop", "mysql"]).unwrap();
+    let is_advised = |it: &Value| it["headline"]["actions"][0]["kind"] == "start_mysqld";
+    group.wait_cluster("waiting for the advice to start mysqld", SOON, is_advised).unwrap();
 }
