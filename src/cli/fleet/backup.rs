@@ -136,7 +136,7 @@ fn failed(path: &Path) -> impl Fn(std::io::Error) -> Failure {
 
 pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
     let (export, json) = rebuild::fetch(reach).await?;
-    let dir = authority_dir(args.dir);
+    let dir = authority_dir(args.dir.clone());
     let own = files::walk(&dir).into_iter().filter(|it| it.parent() == Some(&dir));
     let authority = own.map(|it| File::read(&it).map_err(failed(&it))).collect::<Result<_, _>>()?;
     let (managers, config) = packs(reach, &export, &args)?;

@@ -24,7 +24,8 @@ pub(in crate::cli) async fn admit(
     let failed = |why: String| {
         Failure::refused(format!(
             "cannot create the managers' account on {}: {why}\nYour SSH login to that host must work, and the command mysql must \
-             work there for root, without options.",
+             work there for root, without options. Without SSH, create the account there with sql_log_bin = 0 and the statements of \
+             conclave grants --all. In quorum mode, create its replication account on the primary. Then leave out --create-account.",
             server.host
         ))
     };
