@@ -36,7 +36,7 @@ fn changes_nothing(group: &GroupState, command: &Command) -> bool {
 }
 
 /// The newest version of the configuration that a file's author has seen. `None`: a command has changed the configuration in force.
-fn known_version(ask: &ClusterApplyRequest) -> Option<u64> {
+pub(super) fn known_version(ask: &ClusterApplyRequest) -> Option<u64> {
     match (ask.overwrite, ask.is_file, ask.replaces) {
         (true, _, _) => Some(u64::MAX),
         (false, false, Some(_)) => None,

@@ -199,7 +199,9 @@ fn of_definition(group: &GroupState, ask: &ClusterApplyRequest) -> (String, Stri
             vec![format!("new cluster, mode {}, servers {servers}", new.mode.as_str())]
         }
         Some(old) => {
-            let new = routine::merge(old, new, known_version(ask)).definition;
+            let merged =
+                known_version(ask).and_then(|it| routine::merge(old, new.clone(), it).ok());
+            let new = merged.map_or(new, |it| it.definition);
             let lines = difference::between(&old.definition, &new);
             lines.iter().map(|it| without_secrets(it)).collect()
         }
