@@ -15,7 +15,9 @@ use crate::{api::handle::ManagerHandle, tls::sha256};
 
 fn tag(cluster: &ClusterState) -> String {
     let drained = cluster.members.iter().filter(|(_, it)| it.left_out.is_some());
-    let drains = Vec::from_iter(drained.map(|(name, it)| (name, &it.left_out, it.drain_ends_ms)));
+    let drains = Vec::from_iter(
+        drained.map(|(name, it)| (name, &it.left_out, &it.drain_reason, it.drain_ends_ms)),
+    );
     let facts = json!([
         cluster.version,
         cluster.epoch,

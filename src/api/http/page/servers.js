@@ -23,20 +23,22 @@ function alarm(server, cluster) {
   if (!server.is_reached) return server.look_age_us === null ? [] : ["critical", "unreachable"];
   if (server.role === "primary" && !server.is_writable) return [cluster.attempt ? "warning" : "critical", "read-only"];
   if (server.hold) return ["warning", "held"];
+  // Each replica has lost its source, and only the primary needs a look.
+  if (cluster.primary_down_s !== undefined && server.role === "replica" && problems.every((it) => it.is_consequence)) return [];
   if (has("problem.replica_broken")) return ["critical", "broken"];
   if (problems.some((it) => it.is_critical)) return ["critical", "problem"];
   if (server.role !== "primary" && server.role !== "replica") return ["warning"];
   return problems.length > 0 ? ["warning", "problem"] : [];
 }
 
-function details(server) {
+function details(server, doubt) {
   const flag = (value) => (value === null ? null : value ? "ON" : "OFF");
   const facts = { "state": server.state, "address": server.address, "rack": server.rack, "zone": server.zone, "promotion": server.promotion, "source": server.source,
     "version": server.server_version, "server_uuid": server.uuid, "read_only": flag(server.read_only), "super_read_only": flag(server.super_read_only),
     "executed": server.executed, "not received": server.missing?.set, "errant": server.errant?.set, "waiting commits": server.waiting_sessions,
     "proved by a drill": server.proved_wall_ms ? time(server.proved_wall_ms) : "never" };
   const line = ([name, value]) => el("div", { "data-key": name }, el("span", { class: "muted" }, `${name}: `), el("span", { "data-copied": name === "executed" }, `${value}`));
-  return el("details", {}, el("summary", {}, "Details"), Object.entries(facts).filter(([, value]) => value).map(line));
+  return el("details", {}, el("summary", {}, doubt?.isLost ? "Last data" : "Details"), Object.entries(facts).filter(([, value]) => value).map(line));
 }
 
 // The lines below a server: its error, an operator's drain, and the managers' work on it.
@@ -67,7 +69,7 @@ export function serverRow(server, cluster, doubt, button) {
     el("div", { class: doubt?.isLost && "muted" }, doubt?.isLost ? "state unknown" : state),
     el("div", { class: "muted position" }, !doubt?.isLost && [
       server.server_version && el("div", { "data-key": "version" }, `version ${server.release ?? server.server_version}`),
-      position && el("div", { "data-key": "position", "data-copied": true }, `position ${position}`)]),
+      position && el("div", { "data-key": "position", "data-copied": true }, `${server.missing ? "transactions:" : "position"} ${position}`)]),
     el("div", { class: "action" }, action && button(verb, (newest) => action(newest, server.name))),
-    details(server), remarks(server, cluster, doubt));
+    details(server, doubt), remarks(server, cluster, doubt));
 }
