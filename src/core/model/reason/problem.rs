@@ -273,7 +273,7 @@ codes! {
     Former { server: ServerName } => {
         code: "problem.former",
         server: Some(server),
-        sentence: format!("{server} has not rejoined the cluster since the primary changed"),
+        sentence: format!("{server} has not rejoined the cluster yet"),
         cause: "A failover replaced this server. It stays out of replication until the managers have \
             verified that the new primary has all its transactions. With rejoin = true in \
             [policy], it then rejoins automatically.",
@@ -796,7 +796,7 @@ codes! {
     Rewindable { server: ServerName } => {
         code: "problem.former",
         server: Some(server),
-        sentence: format!("{server} has not rejoined the cluster since the primary changed"),
+        sentence: format!("{server} has not rejoined the cluster yet"),
         cause: "A failover replaced this server.",
         remedy: now(Rejoin(Discard::Nothing), "Run {}. It rewinds and starts mysqld. A start by hand may cost a copy of the whole database."),
         examples: None::<Self>,
