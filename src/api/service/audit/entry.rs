@@ -246,6 +246,10 @@ fn of_routine(kind: &Kind) -> String {
         Kind::Remove { server, anyway } => {
             details([(true, server.to_string()), (*anyway, "anyway".into())])
         }
+        Kind::Replace { request, anyway } => {
+            let (lost, new) = (&request.lost, request.host_after(&request.lost));
+            details([(true, format!("host {lost}, by {new}")), (*anyway, "anyway".into())])
+        }
         Kind::Drill { crash } => if *crash { "with a crash" } else { "with switchovers" }.into(),
     }
 }
