@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use conclave_core::model::replacement::Replacement;
 use conclave_core::model::{Micros, Refusal, advice::Action};
 use conclave_raft::{MemberNode, Role, Status};
 
@@ -14,7 +15,8 @@ use crate::api::{
 /// A manager that the leader has not heard for longer is shown as silent.
 const SILENT: Duration = Duration::from_secs(1);
 
-pub(super) fn document(raft: &Status) -> GroupDocument {
+/// `led_for` is the time for which this manager has been the leader, if it is that.
+pub(super) fn document(raft: &Status, led_for: Micros) -> GroupDocument {
     let quorum = conclave_core::model::majority(raft.voters.len());
     let voters = raft.voters.iter().map(|member| (member, true));
     let learners = raft.learners.iter().map(|member| (member, false));
@@ -24,7 +26,7 @@ pub(super) fn document(raft: &Status) -> GroupDocument {
         .collect();
     managers.sort_by_key(|manager| manager.id);
     let minority = minority(raft, &managers, quorum);
-    let (mut critical, warnings) = warnings(raft, &managers);
+    let (mut critical, warnings) = warnings(raft, &managers, led_for);
     critical.extend(minority.clone());
     let health = match (critical.is_empty(), warnings.is_empty()) {
         (false, _) => Health::Critical,
@@ -125,7 +127,11 @@ fn minority(raft: &Status, managers: &[ManagerDocument], quorum: usize) -> Optio
 }
 
 /// What is critical, and what else should be looked at.
-fn warnings(raft: &Status, managers: &[ManagerDocument]) -> (Vec<String>, Vec<String>) {
+fn warnings(
+    raft: &Status,
+    managers: &[ManagerDocument],
+    led_for: Micros,
+) -> (Vec<String>, Vec<String>) {
     if raft.group.is_none() {
         let text = "this manager is not in a group yet; create one with `conclave group init`";
         return (vec![text.into()], Vec::new());
@@ -133,12 +139,7 @@ fn warnings(raft: &Status, managers: &[ManagerDocument]) -> (Vec<String>, Vec<St
     let voters = || managers.iter().filter(|manager| manager.is_voter);
     let mut warnings: Vec<String> = voters()
         .filter(|manager| manager.is(ManagerRole::Silent))
-        .map(|manager| match manager.heard_us {
-            Some(us) => {
-                format!("manager {} last answered the leader {} ago", manager.id, Micros(us))
-            }
-            None => format!("manager {} has not answered this leader yet", manager.id),
-        })
+        .map(|manager| silence(manager, led_for))
         .collect();
     warnings.extend(managers.iter().filter_map(slow_disk));
     warnings.extend(crowded_rack(voters().map(|manager| manager.rack.as_str())));
@@ -150,6 +151,20 @@ fn warnings(raft: &Status, managers: &[ManagerDocument]) -> (Vec<String>, Vec<St
     warnings.extend(raft.refusals.iter().filter(|(id, _)| is_member(id)).map(refused));
     warnings.extend(mixed_versions(raft));
     (raft.fatal.clone().into_iter().collect(), warnings)
+}
+
+fn silence(manager: &ManagerDocument, led_for: Micros) -> String {
+    let (id, heard) = (manager.id, manager.heard_us.map(Micros));
+    let warning = match heard {
+        Some(span) => format!("manager {id} last answered the leader {span} ago"),
+        None => format!("manager {id} has not answered this leader yet"),
+    };
+    let host = manager.address.rsplit_once(':').map_or("", |it| it.0).trim_matches(['[', ']']);
+    let advice = Replacement::advice(host, heard.unwrap_or(led_for));
+    match advice.has_command() {
+        true => format!("{warning}; start it on {host}. {}", advice.text(&"".into())),
+        false => warning,
+    }
 }
 
 fn slow_disk(manager: &ManagerDocument) -> Option<String> {

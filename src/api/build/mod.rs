@@ -54,7 +54,7 @@ pub(super) fn status_with(
     clusters: Vec<ClusterDocument>,
     notice: &str,
 ) -> StatusDocument {
-    let group = group::document(&snapshot.raft);
+    let group = group::document(&snapshot.raft, snapshot.view.now.since(snapshot.view.leads_since));
     let worst = clusters.iter().map(|cluster| cluster.health).chain([group.health]).max();
     let health = worst.unwrap_or(Health::Ok);
     let mut status = StatusDocument {

@@ -106,6 +106,8 @@ pub enum Action {
     Rejoin(Discard),
     RemoveCluster,
     RemoveServer,
+    /// With the lost host.
+    ReplaceHost(String),
     Restart,
     RestoreGroup,
     Resume,
@@ -148,6 +150,7 @@ impl Action {
             Self::Rejoin(Discard::All) => ("rejoin", "rejoin CLUSTER SERVER --discard-all"),
             Self::RemoveCluster => ("remove_cluster", "cluster remove CLUSTER"),
             Self::RemoveServer => ("remove_server", "server remove CLUSTER SERVER"),
+            Self::ReplaceHost(_) => ("replace_host", "host replace"),
             Self::Restart => ("restart", "cluster restart CLUSTER"),
             Self::RestoreGroup => ("restore_group", "group restore FILE"),
             Self::Resume => ("resume", "resume CLUSTER"),
@@ -172,6 +175,7 @@ impl Action {
         let it = match self {
             Self::Failover(it) | Self::Promote(it) => it,
             Self::Grants(Some(account)) => return vec!["--user", account],
+            Self::ReplaceHost(host) => return vec![host],
             _ => return Vec::new(),
         };
         let flags = [

@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterDefinition, ServerDefinition, ServerName, SshTarget};
+use super::{
+    ClusterDefinition, Micros, ServerDefinition, ServerName, SshTarget,
+    advice::{Action, Advice, chosen},
+};
 
 /// The operator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +42,18 @@ fn short_name(host: &str) -> Option<&str> {
 }
 
 impl Replacement {
+    /// The advice for a host that has been silent for so long. It is empty while a reboot could explain that.
+    pub fn advice(host: &str, silence: Micros) -> Advice {
+        const REBOOT: Micros = Micros(600_000_000);
+        if silence < REBOOT {
+            return Advice::default();
+        }
+        chosen(
+            Action::ReplaceHost(host.into()),
+            "If that host is lost for good, install a new one, and run {}. Add --with HOST if it has another name.",
+        )
+    }
+
     /// Whether a server is on the lost host.
     pub fn concerns(&self, server: &ServerDefinition) -> bool {
         let mut hosts = server.ssh.iter().map(|it| &it.host).chain([&server.host]);

@@ -23,6 +23,7 @@ mod identity;
 mod interval;
 mod interventions;
 mod lease;
+mod lost_host;
 mod mail;
 mod mariadb;
 mod no_log_updates;

@@ -16,8 +16,9 @@ use crate::{
         view::View,
     },
     model::{
-        ClusterName, Micros, Mode, Note, Observation, Problem, ServerName,
+        ClusterName, Micros, Mode, Note, Observation, Problem, Route, ServerName,
         advice::{Action, Advice, Goal, chosen, now},
+        replacement::Replacement,
     },
 };
 
@@ -27,7 +28,39 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Advice 
         let server = problem.server().or(case.cluster.primary())?;
         Some(advice(case, server, problem)?.on(server))
     });
-    advice.unwrap_or_else(|| problem.remedy().on(problem.server()))
+    let advice = advice.unwrap_or_else(|| problem.remedy().on(problem.server()));
+    let replacement = Case::of(view, name).and_then(|case| of_lost_host(case, problem));
+    advice.then(replacement.unwrap_or_default().on(problem.server()))
+}
+
+/// The replacement of the host on which the problem's server or witness has stayed silent.
+fn of_lost_host(case: Case<'_>, problem: &Problem) -> Option<Advice> {
+    use Problem::*;
+    let Case { view, cluster, seen } = case;
+    let name = problem.server().filter(|it| !cluster.is_primary(it))?;
+    let (host, route) = match problem {
+        _ if cluster.attempt.is_some() || cluster.running_routine().is_some() => return None,
+        WitnessDown { .. } => {
+            (&cluster.definition.witness(name)?.host, Route::Witness(name.clone()))
+        }
+        ServerUnreachable { .. } | Former { .. } | Errant { .. } | Unreplicated { .. } => {
+            let server = cluster.definition.server(name)?;
+            let is_silent = match server.ssh {
+                Some(_) => hosts::is_silent(case, name),
+                None => {
+                    !reach::refuses_managers(case, name) && !reach::answers_with_error(case, name)
+                }
+            };
+            (is_silent.then_some(&server.host)?, Route::Server(name.clone()))
+        }
+        _ => return None,
+    };
+    // A server that answers there shows that only the witness's process is down.
+    let mut neighbours = cluster.definition.servers.iter().filter(|it| it.host == *host);
+    if neighbours.any(|it| case.facts(&it.name).is_some() || cluster.is_primary(&it.name)) {
+        return None;
+    }
+    Some(Replacement::advice(host, view.now.since(*seen.lost.get(&route)?)))
 }
 
 /// The remedy of a note; empty if it needs no operator.
