@@ -75,12 +75,22 @@ fn empty_server_becomes_an_acker_and_any_other_is_refused_untouched() {
     refused(&db4, "--replication-account repl_db9", "has no password for repl_db9");
     refused(&db4, &format!("{ACCOUNT} --donor db7"), "the donor must be");
     refused(&lab.host("db2").unwrap(), ACCOUNT, "is the address of another server");
-    assert_eq!(add(&group, &db4, &format!("{ACCOUNT} --dry-run")).0, Some(0));
+    // The server misses the first probe.
+    db4.stop_mysqld().unwrap();
+    let (code, plan) = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            std::thread::sleep(Duration::from_secs(7));
+            db4.cont_mysqld().unwrap();
+        });
+        add(&group, &db4, &format!("{ACCOUNT} --donor db2 --dry-run"))
+    });
+    let facts = ["db4 gets a clone, and the donor is db2", "db4 does not acknowledge commits"];
+    assert!(code == Some(0) && facts.iter().all(|it| plan.contains(it)), "{plan}");
     assert_eq!((servers(&group), db4.sql_value("SELECT @@read_only").unwrap()), (3, "0".into()));
 
     db4.restart_after(Some(Duration::ZERO)).unwrap();
     db4.sql("SET GLOBAL clone_max_data_bandwidth = 30").unwrap();
-    let (code, text) = add(&group, &db4, ACCOUNT);
+    let (code, text) = add(&group, &db4, &format!("{ACCOUNT} --acker"));
     assert!(
         code == Some(0) && text.contains(" MiB") && text.contains("db4 replicates from db1"),
         "{text}"

@@ -12,7 +12,7 @@ const CALLS: &str = "switchover app1; switchover app1 --rolling; failover app1; 
     resume app1; init db1 --dir @/new --create-account; join @/bundle; uninstall; cluster apply @/other.toml;
     cluster harden app1 --apply; cluster restart app1 --command false; cluster rotate-passwords app1; cluster take-over app1;
     cluster end-interval app1; cluster remove app1; cluster remove app1 --purge; server add app1 db4 --host 127.0.0.1 --rack r;
-    server accept app1 db2; server remove app1 db2 --anyway; group init --members 9=127.0.0.1:1,r; group add 9=127.0.0.1:1,r;
+    server accept app1 db2; server remove app1 db2 --anyway; host replace db2; group init --members 9=127.0.0.1:1,r; group add 9=127.0.0.1:1,r;
     group remove 3; group replace 3 9=127.0.0.1:1,r; group move 3=127.0.0.1:1,r; group export @/export;
     group rebuild @/export --members 9=127.0.0.1:1,r; group backup @/backup; group restore @/backup; group rotate-ssh-key;
     tls init --dir @/tls --manager m1=127.0.0.1; tls add --dir @ --proxy app1; tls renew admin; tls replace-ca --dir @; tls revoke @/pem;

@@ -18,6 +18,7 @@ mod beacon;
 mod changes;
 mod copies;
 mod life;
+mod lost_host;
 mod lost_site;
 mod outputs;
 mod package;

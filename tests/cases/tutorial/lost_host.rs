@@ -1,0 +1,127 @@
+//! `conclave host replace` under a new name, for a host with the only replica, a manager and a witness.
+
+use conclave_lab::Host;
+
+use super::{
+    on, on_within,
+    site::{Product, Site, value},
+    stand, try_on,
+};
+
+const REPLACE: &str = "conclave host replace db2 --with db4";
+
+fn set_links(host: &Host, state: &str) {
+    on(host, &format!("for link in eth0 eth1; do ip link set $link {state}; done"));
+}
+
+fn refusal(host: &Host, command: &str) -> String {
+    let output = try_on(host, &format!("{command} --yes 2>&1"));
+    let said = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{said}");
+    said
+}
+
+fn site() -> Site {
+    let site = Site::up(Product::Mysql, 5);
+    on(site.host("db3"), "systemctl stop mysql");
+    on(
+        site.handle(),
+        "for n in 1 2 4 5; do
+            printf 'gtid_mode = ON\\nenforce_gtid_consistency = ON\\n' |
+                ssh db$n 'cat >>/etc/mysql/conf.d/site.cnf; systemctl restart mysql' & done
+        for n in 4 5; do (scp conclave_*.deb db$n:/tmp/conclave.deb && ssh db$n dpkg -i /tmp/conclave.deb) & done; wait",
+    );
+    site.replicate("db1", &["db2"]);
+    on(
+        site.host("db2"),
+        "mysql -e 'STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1; START REPLICA'",
+    );
+    site.start_writer();
+    site.start_group_with("--witnesses --proxy=127.0.0.1:4306");
+    site.manual("conclave cluster harden app1 --apply");
+    on(site.handle(), "ssh db3 conclave join - <conclave-app1/proxy.bundle");
+    site.await_protection();
+    site
+}
+
+#[test]
+fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
+    let site = site();
+    let [db1, db2, db3, db4, db5] = ["db1", "db2", "db3", "db4", "db5"].map(|it| site.host(it));
+    assert!(refusal(db1, REPLACE).contains("is not lost"));
+
+    // The host keeps running, so that it can return.
+    set_links(db2, "down");
+    let dry_run = format!("{REPLACE} --dry-run");
+    stand::wait("the managers to miss db2", || try_on(db1, &dry_run).status.success());
+    let plan = site.manual(&dry_run);
+    for line in ["replace manager 2 by manager 4", "start the witness on db4", "the donor is db1"] {
+        assert!(plan.contains(line), "{line}: {plan}");
+    }
+    on(
+        db4,
+        "test ! -e /etc/conclave/manager.toml; mysql -e 'SET sql_log_bin = 0; CREATE DATABASE own'",
+    );
+    assert!(refusal(db1, REPLACE).contains("is not empty"));
+    on(db4, "mysql -e 'SET sql_log_bin = 0; DROP DATABASE own'");
+
+    on(db1, &format!("{REPLACE} --yes </dev/null >first.log 2>&1 & echo $! >first.pid"));
+    stand::wait("the routine to begin", || {
+        assert!(
+            try_on(db1, "kill -0 $(cat first.pid)").status.success(),
+            "{}",
+            on(db1, "cat first.log")
+        );
+        site.cluster("app1")["routine"]["kind"] == "host_replace"
+    });
+    on(
+        db1,
+        "kill -9 $(cat first.pid); for host in db1 db3; do ssh $host systemctl restart conclave; done",
+    );
+    stand::wait("a leader", || try_on(db1, &dry_run).status.success());
+    println!("{}", on_within(stand::SOON * 3, db1, &format!("{REPLACE} --yes 2>&1")));
+    site.await_protection();
+    on(db4, "systemctl is-active conclave conclave-witness conclave-guard");
+    assert!(on(db1, &format!("{REPLACE} --yes")).contains("db2 is replaced"));
+    let said = on(db1, "conclave cluster apply conclave-app1/app1.toml --dry-run");
+    assert!(said.contains(" 0 difference(s)"), "{said}");
+
+    set_links(db2, "up");
+    on(db2, "systemctl restart conclave conclave-witness; mysql -e 'STOP REPLICA; START REPLICA'");
+    let error = "SELECT last_error_message FROM performance_schema.replication_connection_status";
+    stand::wait("the primary to refuse db2", || value(db2, error).contains("locked"));
+    let dumps =
+        "SELECT user FROM information_schema.processlist WHERE command LIKE \"Binlog Dump%\"";
+    let dumps = value(db1, dumps);
+    assert!(dumps.lines().count() == 4 && !dumps.lines().any(|it| it == "repl_w2"), "{dumps}");
+    site.await_protection();
+
+    on(db1, "systemctl kill --signal=KILL mysql");
+    site.await_failover(db1);
+    assert_eq!(site.primary().name(), "db4");
+    site.check_rows(db4);
+
+    // A manager is down, and the new server's host has none.
+    on(db3, "systemctl stop conclave");
+    let add = "conclave server add app1 db5 --host db5 --rack db5 --create-account 2>&1";
+    let said = on_within(stand::SOON * 2, db1, add);
+    assert!(said.contains("the guard of db5 runs"), "{said}");
+    on(db5, "systemctl is-active conclave-guard");
+    on(db3, "systemctl start conclave");
+    stand::wait("db3 to get the new password", || {
+        try_on(db3, "grep -rq mysql/repl_db5 /var/lib/conclave/data/secrets").status.success()
+    });
+
+    // Only the new manager is left, and no configuration of these hosts names it.
+    on(db1, "for host in db1 db2 db3; do ssh $host systemctl stop conclave; done");
+    on(db3, "! grep -r db4 /etc/conclave/client.toml /etc/conclave/proxy/app1.toml || exit 1");
+    on(db3, "systemctl restart conclave-proxy@app1 conclave-guard");
+    for unit in ["conclave-proxy@app1", "conclave-guard"] {
+        let lines = format!(
+            "ss -Htnp dst {}:7300 | grep \"pid=$(systemctl show --value -p MainPID {unit}),\"",
+            db4.ip()
+        );
+        stand::wait(&format!("{unit} to ask db4"), || try_on(db3, &lines).status.success());
+    }
+    on(db3, "conclave group export /tmp/export; grep -q '\"manager\": *4' /tmp/export");
+}
