@@ -670,7 +670,14 @@ async fn apply(
     replaces: Option<u64>,
 ) -> Result<Vec<String>, Failure> {
     let definition = serde_json::to_string(definition).map_err(Failure::refused)?;
-    let ask = ClusterApplyRequest { caller: caller(), definition, replaces, ..Default::default() };
+    let ask = ClusterApplyRequest {
+        caller: caller(),
+        definition,
+        replaces,
+        based_on: replaces,
+        is_file: true,
+        ..Default::default()
+    };
     Ok(ensure(managers, ask, AdminClient::cluster_apply).await?.warnings)
 }
 
