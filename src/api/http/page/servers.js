@@ -22,7 +22,7 @@ function alarm(server, cluster) {
   if (isDrained(server)) return [];
   if (!server.is_reached) return server.look_age_us === null ? [] : ["critical", "unreachable"];
   if (server.role === "primary" && !server.is_writable) return [cluster.attempt ? "warning" : "critical", "read-only"];
-  if (server.hold) return ["warning", "held"];
+  if (server.hold && !server.state_short) return ["warning", "held"];
   // Each replica has lost its source, and only the primary needs a look.
   if (cluster.primary_down_s !== undefined && server.role === "replica" && problems.every((it) => it.is_consequence)) return [];
   if (has("problem.replica_broken")) return ["critical", "broken"];
