@@ -77,7 +77,7 @@ pub(super) async fn perform<P: Ports>(
                     return Err(PortError::not_done(Trouble::Local, "the recovery does not end"));
                 }
             };
-            // The recovery has not begun, and is tried again.
+            // The recovery has not begun. This is no failed try, because a start without the rewind would commit the tail.
             if let Some(line) = said.lines().find(|it| it.starts_with(NO_START)) {
                 return Err(PortError::not_done(Trouble::Local, line));
             }

@@ -306,8 +306,6 @@ fn next_if(
             it.runs
                 .iter()
                 .filter(|run| run.outcome.is_some() && run.obstacle() != Some(Obstacle::Host))
-                // A start without the rewind would fail too, and would commit the tail once the cause is gone.
-                .filter(|run| crate::decide::rules::server::start::error_of(run).is_none())
                 .count()
                 > order::TRIES
         }
