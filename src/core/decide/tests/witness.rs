@@ -315,6 +315,21 @@ fn refusals(view: &View) -> Vec<&'static str> {
 }
 
 #[test]
+fn slow_witness_has_its_lag_also_between_its_probes() {
+    let mut view = with_witnesses(&admitted(), &[(1, holding(2, 5))]);
+    seen(&mut view).observe(look(1, primary_facts(1, run(1, 9))), NOW);
+    seen(&mut view).witnesses.get_mut(&w(1)).unwrap().at = NOW.minus(Millis(500));
+    let lag = |view: &View| rules::status::witness::list(view, &"app1".into())[0].lag;
+    assert_eq!(lag(&view), Some(0), "the primary's probe is the newer one");
+    let at = |position| LogPoint { file: "binlog.000001".into(), position };
+    let rate = seen(&mut view).receive_rates.entry(w(1)).or_default();
+    for ms in [2_500, 500] {
+        rate.record(NOW.minus(Millis(ms)), &at(100), &at(900));
+    }
+    assert_eq!(lag(&view), Some(4));
+}
+
+#[test]
 fn failover_of_two_servers_needs_two_witnesses_with_the_copies_on_record() {
     let (group, both) = (admitted(), [(2, holding(2, 12)), (3, holding(2, 11))]);
     let mut view = with_witnesses(&group, &both);

@@ -50,10 +50,12 @@ pub fn list<'a>(view: &'a View, name: &ClusterName) -> Vec<Report<'a>> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let primary = case.cluster.primary().and_then(|it| case.seen.observations.get(it));
     let report = |(name, record): (&ServerName, &'a crate::state::Witness)| {
-        // Only a probe of the primary that is older than the witness's shows transactions that the witness lacks.
+        // Only a probe of the primary that is older than the witness's shows transactions that the witness lacks,
+        // unless the witness is disconnected or stays behind the other receivers.
+        let is_slow = case.seen.receive_rates.get(name).is_some_and(|it| it.time_left().0 > 0);
         let is_newer = |at| case.seen.witnesses.get(name).is_some_and(|it| it.at >= at);
         let is_late = |it: &&crate::model::WitnessCopy| {
-            !it.is_connected || primary.is_some_and(|it| is_newer(it.at))
+            !it.is_connected || is_slow || primary.is_some_and(|it| is_newer(it.at))
         };
         let lag = primary.and_then(|it| it.seen.as_ref().ok()).zip(copy(case, name)).map(
             |(primary, copy)| {
