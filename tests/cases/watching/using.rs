@@ -71,6 +71,7 @@ fn page_keeps_clicks_and_text_asks_again_after_a_change_and_marks_each_replica()
     browser.wait_text("Done.");
     browser.type_keys("\u{e00c}");
     wait_in(&browser, DB3, "token:ann: disk `sdb`");
+    wait_in(&browser, &format!("{DB3} .name"), "drained");
     browser.look("paused-and-drained");
     browser.press("Conclave");
     browser.wait_text("app1 is ");
@@ -92,7 +93,7 @@ fn page_keeps_clicks_and_text_asks_again_after_a_change_and_marks_each_replica()
         browser.evaluate(&colour(DB3)) != browser.evaluate(&colour(DB2))
     };
     let badges = format!("{DB3} .name");
-    assert!(!is_marked());
+    stand::wait("db3 to look like db2", || !is_marked());
     stand::delay(&db3, 3600);
     wait_in(&browser, &badges, "delayed 60 min");
     db3.sql("STOP REPLICA SQL_THREAD").unwrap();
