@@ -11,7 +11,7 @@ for dir in /etc/conclave /etc/conclave/hooks; do
     [ -d $dir ] || install -d -m 755 $dir
 done
 # systemd makes a unit's StateDirectory only since version 235.
-for dir in /var/lib/conclave /var/lib/conclave-witness /var/lib/conclave-proxy; do
+for dir in /var/lib/conclave /var/lib/conclave-witness /var/lib/conclave-proxy /var/lib/conclave-beacon; do
     [ -d $dir ] || install -d -m 700 -o conclave -g conclave $dir
 done
 
