@@ -11,10 +11,10 @@ use super::{
     is_of_group,
 };
 use crate::{
-    adapters::secrets::Secrets,
+    adapters::{secrets::Secrets, ssh::shell::assign},
     api::{pb::SecretsRequest, text::safe},
     cli::{
-        Failure, guard,
+        Failure,
         init::{
             self,
             late_guard::{ManagersLogin, has_manager},
@@ -24,6 +24,9 @@ use crate::{
     },
     tls::{Holder, TlsFiles},
 };
+
+/// Starts the guard with the files that the host has, and prints `runs`. It prints nothing if the host needs a bundle.
+const START_GUARD: &str = include_str!("start_guard.sh");
 
 /// The password of the managers' account, from the local secrets or as the managers have stored it.
 pub(in crate::cli) async fn local_password(
@@ -108,13 +111,10 @@ impl Hosts {
             None => (self.ssh_user.clone(), &server.host),
         };
         let there = Self { ssh_user: user, ..self.clone() };
-        let look = format!(
-            "command -v conclave >/dev/null && [ -d /run/systemd/system ] || {{ echo it lacks the package conclave, or systemd >&2; exit 1; }}
-            [ -e /etc/conclave/{} ] && systemctl is-active {} || true",
-            guard::ENV,
-            guard::UNIT
-        );
-        if there.run(host, "sh", &look)?.lines().next_back() == Some("active") {
+        let names = assign(&[("cluster", cluster.as_str()), ("server", server.name.as_str())]);
+        if there.run(host, "sh", &format!("{names}{START_GUARD}"))?.lines().next_back()
+            == Some("runs")
+        {
             return Ok(());
         }
         super::check_authority(reach, certificates)?;

@@ -38,7 +38,7 @@ pub(in crate::cli) async fn admit(
             server.name
         )));
     }
-    admit_to_host(reach, new, is_dry).await?;
+    admit_to_host(reach, new, true).await?;
     if is_dry {
         return Ok(());
     }
@@ -55,7 +55,8 @@ pub(in crate::cli) async fn admit(
             )
             .map_err(failed)?;
     }
-    Ok(())
+    // The managers would try to start the mysqld of a lost member whose host they reach, while they cannot log in to that mysqld.
+    admit_to_host(reach, new, false).await
 }
 
 fn login_to(server: &ServerDefinition) -> Ssh {
