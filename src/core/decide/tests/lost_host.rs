@@ -176,3 +176,19 @@ fn refusal_may_pass_only_while_a_silent_server_has_answered_a_moment_ago() {
     };
     assert_eq!([3_000, 11_000].map(may_pass), [true, false]);
 }
+
+#[test]
+fn status_asks_for_no_command_while_the_routine_is_about_to_fill_the_successor() {
+    let mut group = group();
+    let routine = plan(&without_db3(&group), 3, empty(), false).unwrap();
+    substitute(&mut group, routine);
+    let db4 = ServerFacts { read_only: true, super_read_only: true, ..empty().facts };
+    let mut view = view(&group, healthy().into_iter().take(2).chain([look(4, db4)]));
+    seen(&mut view).progress_at = Mono(0);
+    let mut problems = problem::list(&view, &"app1".into());
+    problems.retain(|it| it.server() == Some(&name(4)));
+    assert!(!problems.is_empty());
+    for problem in problems {
+        assert!(!remedy::of_problem(&view, &"app1".into(), &problem).has_command(), "{problem:?}");
+    }
+}

@@ -17,8 +17,9 @@ use crate::{
     },
     model::{
         ClusterName, Micros, Mode, Note, Observation, Problem, Route, ServerName,
-        advice::{Action, Advice, Goal, chosen, now},
+        advice::{Action, Advice, Goal, chosen, now, wait},
         replacement::Replacement,
+        routine::{Item, Kind},
     },
 };
 
@@ -29,8 +30,31 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Advice 
         Some(advice(case, server, problem)?.on(server))
     });
     let advice = advice.unwrap_or_else(|| problem.remedy().on(problem.server()));
+    if advice.has_command() && Case::of(view, name).is_some_and(|it| is_replaced(it, problem)) {
+        return wait(Goal::Repair).on(problem.server());
+    }
     let replacement = Case::of(view, name).and_then(|case| of_lost_host(case, problem));
     advice.then(replacement.unwrap_or_default().on(problem.server()))
+}
+
+/// Whether `conclave host replace` is at work on the problem's server. Only a person starts a mysqld without a service.
+fn is_replaced(case: Case<'_>, problem: &Problem) -> bool {
+    let Case { cluster, .. } = case;
+    let (Some(Kind::Replace { request, .. }), Some(server)) = (
+        cluster.running_routine().map(|it| &it.kind),
+        problem.server().and_then(|it| cluster.definition.server(it)),
+    ) else {
+        return false;
+    };
+    let is_placed = cluster.running_routine().is_some_and(|routine| {
+        let is_it =
+            |item: &Item| matches!(item, Item::Substitute(it) if it.server.name == server.name);
+        routine.done.iter().any(|(item, _)| is_it(item))
+    });
+    match is_placed {
+        true => case.facts(&server.name).is_some() && !cluster.is_primary(&server.name),
+        false => request.concerns(server),
+    }
 }
 
 /// The replacement of the host on which the problem's server or witness has stayed silent.
