@@ -19,7 +19,7 @@ use super::{
     reach::{Managers, Reach, caller, read, tell},
 };
 use crate::api::{
-    document::{RejoinDocument, StatusDocument},
+    document::{RejoinDocument, SavedDocument, StatusDocument},
     kind::{Reason, Role},
     pb::{RejoinRequest, StatusRequest, admin_client::AdminClient},
     text::safe,
@@ -115,7 +115,7 @@ async fn request(
         return Ok(Some(u8::from(!plan.refusals.is_empty())));
     }
     let is_saved = plan.extra.as_ref().map(|it| it.saved.is_some());
-    let saved = plan.extra.as_ref().and_then(|it| it.saved.clone());
+    let mut saved = plan.extra.as_ref().and_then(|it| it.saved.clone());
     let extra = plan.extra.map(|extra| extra.gtids.set);
     if (extra.is_some() && extra != *approved
         || extra.is_none() && plan.rebuilds && stdin().is_terminal())
@@ -142,7 +142,19 @@ async fn request(
             extra: ask.extra.parse().map_err(Failure::refused)?,
         };
         println!("the rejoin has started; it continues even if you stop this command");
-        Job::routine(reach, &args.cluster, &job::argument(&kind)?).run(job::say).await?;
+        let argument = job::argument(&kind)?;
+        // The transactions of a running replica are saved only during the routine.
+        let watch = async {
+            while saved.is_none() && is_saved.is_some() {
+                tokio::time::sleep(LOOK / 4).await;
+                saved = saved_copy(managers, args).await;
+            }
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            done = Job::routine(reach, &args.cluster, &argument).run(job::say) => drop(done?),
+            () = watch => {}
+        }
         if let Some(saved) = saved {
             println!("its discarded transactions are saved {}", safe(&saved.place()));
         }
@@ -165,6 +177,11 @@ async fn request(
         }
     }
     Ok(follow(managers, args, is_saved).await?.then_some(0))
+}
+
+async fn saved_copy(managers: &Managers, args: &Args) -> Option<SavedDocument> {
+    let cluster = super::stored::status(managers, &args.cluster).await.ok()?;
+    cluster.servers.into_iter().find(|it| it.name == args.server)?.extra?.saved
 }
 
 /// Prints each change. Returns whether the server has become a replica. Otherwise it is quarantined, and needs a new request.

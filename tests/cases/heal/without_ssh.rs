@@ -59,7 +59,8 @@ fn with_engine(group: &Group<'_>, server: &Host, line: &str) -> String {
         let (is_done, said) = say(group, "client", line);
         is_over.store(true, Ordering::Relaxed);
         engine.join().unwrap();
-        assert!(is_done && was_cloned(server), "{line}: {said}");
+        assert!(is_done, "{line}: {said}");
+        stand::wait("the record of the clone", || was_cloned(server));
         said
     })
 }
@@ -199,11 +200,20 @@ fn mariadb_with_a_tail_returns_by_the_printed_steps() {
     kill_and_wait(&db1);
     let primary = replaced(&lab, &group, "db1");
     db1.start_mysqld().unwrap();
-    let mut said = String::new();
-    stand::wait("the steps in status", || {
-        said = say(&group, "client", "status app1").1;
-        said.contains("gtid_slave_pos")
-    });
+    // MariaDB makes a new TLS key at each start, and no host confirms it.
+    let status_until = |what: &str| {
+        let mut said = String::new();
+        stand::wait(what, || {
+            said = say(&group, "client", "status app1").1;
+            if let Some((_, rest)) = said.split_once("--tls-key ") {
+                let key = rest.split([' ', '`']).next().unwrap();
+                say(&group, "client", &format!("server accept app1 db1 --tls-key {key} --yes"));
+            }
+            said.contains(what)
+        });
+        said
+    };
+    let said = status_until("gtid_slave_pos");
     assert!(!say(&group, "client", "rejoin app1 db1 --discard-all --yes").0);
 
     let id = said.split_once("set server_id = ").unwrap().1.split(' ').next().unwrap();
@@ -221,6 +231,7 @@ fn mariadb_with_a_tail_returns_by_the_printed_steps() {
     db1.sql(&format!("SET GLOBAL gtid_slave_pos = '{}'; {change}; START SLAVE", at.trim()))
         .unwrap();
     primary.sql(&insert(3)).unwrap();
+    status_until("db1 replica replicates");
     serves(&group);
     stand::wait("replication", || has_row(&db1, 3));
     assert!(!has_row(&db1, 2));
