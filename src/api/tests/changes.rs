@@ -77,7 +77,7 @@ fn reason_of_a_drain_is_shown_and_ends_with_that_drain() {
     let reason = "swap \"sda\"".to_owned();
     story.tell(Command::Drain { cluster: app1(), server: "db3".into(), by: alice(), reason });
     let text = |story: &Story| print::glance(&status(&story.seen(healthy())), Paint::Plain);
-    assert!(text(&story).contains("drained by alice (swap \"sda\")"), "{}", text(&story));
+    assert!(text(&story).contains("drained by operator alice (swap \"sda\")"), "{}", text(&story));
     for by in [None, Some(alice())] {
         story.tell(Command::LeaveOut { cluster: app1(), server: "db3".into(), by });
         assert!(!text(&story).contains("sda"), "{}", text(&story));

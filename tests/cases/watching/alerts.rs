@@ -56,7 +56,7 @@ fn each_change_is_told_once_although_managers_are_lost() {
     printed("protection.present");
 
     group.expect("m1", &["drain", "app1", "db3", "--reason", "new disk"]).unwrap();
-    printed("db3 is drained by admin (new disk)");
+    printed("db3 is drained by operator admin (new disk)");
     group.expect("m1", &["undrain", "app1", "db3"]).unwrap();
     assert!(group.expect("m1", &["undrain", "app1", "db3"]).unwrap().contains("is not drained"));
     group.expect("m1", &["pause", "app1", "--reason", "the \"big\" ALTER"]).unwrap();
