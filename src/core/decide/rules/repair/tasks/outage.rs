@@ -49,8 +49,9 @@ pub(crate) fn of_primary(case: Case<'_>) -> Next {
         };
     }
     let refusals = request::refusals(view, &cluster.definition.name, None);
-    let is_heard = seen.hearing.values().any(|it| matches!(it, Hearing::Hears { .. }));
     let lacks_votes = refusals.iter().any(|it| matches!(it, Refusal::NotDown { .. }));
+    let is_heard = refusals.iter().any(|it| matches!(it, Refusal::StillHeard { .. }))
+        || lacks_votes && seen.hearing.values().any(|it| matches!(it, Hearing::Hears { .. }));
     if reach::refuses_managers(case, primary) && (is_heard || lacks_votes) {
         return Next::Wait(Awaited::Verdict, Goal::Check);
     }

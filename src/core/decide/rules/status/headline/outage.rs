@@ -4,7 +4,14 @@ use super::{Assessment, Headline, Situation, advised, commanded};
 use crate::{
     decide::{
         case::Case,
-        rules::{repair::tasks, server::start, status::remedy},
+        rules::{
+            repair::tasks,
+            server::{
+                next::{Cause, Next},
+                start,
+            },
+            status::remedy,
+        },
     },
     model::{
         Refusal, ServerName,
@@ -36,9 +43,13 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
             remedy::of_next(case, primary, &next)?.on(primary),
         ));
     }
-    let is_host_up =
-        seen.logins.get(primary) == Some(&Ok(())) && !seen.silent_hosts.contains_key(primary);
+    let is_host_up = seen.logins.get(primary) == Some(&Ok(()))
+        && !seen.silent_hosts.contains_key(primary)
+        && next != Next::NeedsOperator(Cause::HostLost);
     let start = match is_host_up {
+        true if next == Next::NeedsOperator(Cause::Mute) => {
+            remedy::of_next(case, primary, &next)?.on(primary)
+        }
         true if start::failure(case, primary).is_some() => now(
             Action::StartMysqld,
             "Remove the cause of its failed start, and start mysqld on SERVER.",
@@ -69,7 +80,10 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
         ));
     }
     if let Some(way_out) = remedy::end_of_hold(case, first) {
-        let back = || now(Action::BringHostBack, "Bring back the host of SERVER.").on(primary);
+        let back = || {
+            now(Action::BringHostBack, "Bring back the host of SERVER, with its mysqld.")
+                .on(primary)
+        };
         let first = if is_host_up { start } else { back() };
         return Some(advised(Situation::Outage, cause, first.then(way_out)));
     }
@@ -93,7 +107,9 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
         (true, None) => last_resort(start, "Only if it cannot start, run {}."),
         (false, Some((_, problem))) => remedy::of_problem(view, name, problem),
         (false, None) => {
-            let back = now(Action::BringHostBack, "Bring back the host of SERVER.").on(primary);
+            let back =
+                now(Action::BringHostBack, "Bring back the host of SERVER, with its mysqld.")
+                    .on(primary);
             let advice = match first {
                 Refusal::NoCoverage { restarted, .. } if !restarted.is_empty() => back,
                 Refusal::NoCoverage { .. } | Refusal::WritesMissing { .. } => {

@@ -68,11 +68,17 @@ fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
         is_of_interval || matches!(refusal, Refusal::NotAutomatic | Refusal::NoFence { .. });
     let advice = match refusal.last_resort() {
         Some(last) if server_to_start(case).is_none() => refusal.remedy().then(last),
+        None if is_of_interval => {
+            chosen(Action::Failover(Failover::PLAIN), "To replace the primary before that, run {}.")
+        }
         None if is_waived => refusal.remedy(),
         Some(_) | None => return None,
     };
     Some(match failover(case, None) {
-        None => advice,
+        // The command that names a lost primary is accepted although the gate knows no primary.
+        None if matches!(refusal, Refusal::NoPrimary { .. }) => advice,
+        None if is_waived => "Remove the other reasons first.".into(),
+        None => return None,
         Some(it) if it.accepts_loss && is_waived => "Remove the other reasons first.".into(),
         Some(it) => advice.with_options(Action::Failover(it)),
     })
