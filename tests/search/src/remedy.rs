@@ -27,7 +27,7 @@ pub(crate) enum Task {
     Repair(Option<String>),
     /// Restart this server's mysqld.
     Restart(String),
-    /// Give the lost primary as their source to the servers that have none.
+    /// Make the survivors read-only, and give the lost primary as their source to those that have none.
     GiveSource,
     /// Run a statement on a server.
     Sql(String, &'static str),
@@ -37,8 +37,8 @@ pub(crate) enum Task {
     Command(Vec<String>),
 }
 
-const STATEMENTS: [&str; 3] =
-    ["SET GLOBAL read_only = OFF", "SET GLOBAL read_only = ON", GO_ONLINE];
+const STATEMENTS: [&str; 3] = ["SET GLOBAL read_only = OFF", CLOSE, GO_ONLINE];
+pub(crate) const CLOSE: &str = "SET GLOBAL read_only = ON";
 pub(crate) const GO_ONLINE: &str = "SET GLOBAL offline_mode = OFF";
 
 /// The work on hosts, servers and the network that docs/reference/codes.md asks for.

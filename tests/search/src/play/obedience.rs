@@ -94,7 +94,10 @@ impl Play<'_> {
         if self.dba.remedy.1.is_some_and(|at| now < at + REPEAT_US) {
             return Ok(());
         }
-        let Some(order) = remedy.iter().find_map(|it| self.order(it)) else { return Ok(()) };
+        // The DBA leaves a host alone that the managers wait for, so that a second fault meets the first one.
+        let is_patient = remedy.iter().any(|it| it.kind == "wait");
+        let mut actions = remedy.iter().filter(|it| !is_patient || it.kind != "bring_host_back");
+        let Some(order) = actions.find_map(|it| self.order(it)) else { return Ok(()) };
         self.dba.remedy.1 = Some(now);
         self.attend();
         self.outcome.remedies.push(format!("{order:?}"));
@@ -157,8 +160,7 @@ impl Play<'_> {
             return None;
         }
         let act = match (&*action.kind, &*action.command) {
-            ("start_mysqld", _) => Act::Start,
-            ("bring_host_back", _) => Act::HostUp,
+            ("start_mysqld" | "bring_host_back", _) => Act::Start,
             ("kill_mysqld" | "stop_mysqld", _) => Act::Kill,
             ("sql", "START REPLICA") => Act::Sql("START REPLICA"),
             ("sql", "START REPLICA IO_THREAD") => Act::Sql("START REPLICA IO_THREAD"),

@@ -112,6 +112,9 @@ impl Play<'_> {
                 self.act(Act::Mend, "db1", "db1")?;
             }
             Task::GiveSource => {
+                if self.lost.contains(&self.primary) {
+                    self.perform(&[(At::All, Act::Sql(remedy::CLOSE))], "db1")?;
+                }
                 self.perform(&[(At::All, Act::GiveSource)], &self.primary.clone())?
             }
             Task::RepairWitnesses => self.act(Act::Witnesses(Fate::Repair), "db1", "db1")?,

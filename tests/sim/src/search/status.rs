@@ -29,9 +29,11 @@ fn action(step: Step) -> Action {
 }
 
 impl World {
-    /// The leader's status; `None`: no manager leads.
+    /// The leader's status; `None`: no leader answers.
     pub fn status(&self) -> Option<Status> {
-        let (view, name) = (&self.managers[&self.consensus.leader()?].view, &self.cluster);
+        let leader =
+            self.managers.get(&self.consensus.leader()?).filter(|it| it.is_awake(&self.sim))?;
+        let (view, name) = (&leader.view, &self.cluster);
         let (cluster, _) = view.cluster(name).filter(|_| view.term.is_some())?;
         let (problems, forecasts) = (problem::list(view, name), forecast::list(view, name));
         let findings = check::findings(Case::of(view, name)?);
