@@ -215,6 +215,9 @@ impl Play<'_> {
         // A mend also starts each mysqld that is down.
         if !(act.is_accident() || act == Act::Mend && living.all(|it| self.site.is_running(it))) {
             self.attend();
+        } else if matches!(act, Act::Mend | Act::HostUp | Act::RepairNetwork | Act::Thaw) {
+            self.status();
+            self.silence.iter_mut().for_each(Silence::relieve);
         }
         match act {
             Act::Wait(millis) => self.pass(millis)?,

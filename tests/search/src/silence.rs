@@ -14,8 +14,12 @@ pub struct Silence {
     standing: Option<BTreeSet<Action>>,
     /// The other commands, each with the code of its reason and the time of its first sample.
     printed: BTreeMap<Action, (String, u64)>,
-    /// When a person last acted in this event.
+    /// If a person has acted in this event: the time of that act, or of the last later sample that was not at rest.
     attended_at: Option<u64>,
+    /// The last sample offers a failover, because the managers cannot end an outage.
+    offers_failover: bool,
+    /// A host or a network has returned during such an offer.
+    is_relieved: bool,
     /// The last sample was not at rest.
     is_eventful: bool,
     /// The events that have ended without a person.
@@ -26,6 +30,11 @@ impl Silence {
     /// A person acts.
     pub fn attend(&mut self, now: u64) {
         self.attended_at = Some(now);
+    }
+
+    /// A host or a network returns. The managers cannot foresee that, so a failover that status offers now was not needless.
+    pub fn relieve(&mut self) {
+        self.is_relieved |= self.offers_failover;
     }
 
     /// Whether an event runs, and no person has acted in it.
@@ -42,8 +51,13 @@ impl Silence {
             self.printed.entry(action.clone()).or_insert_with(|| (code.clone(), now));
         }
         let was_eventful = std::mem::replace(&mut self.is_eventful, !status.is_at_rest);
+        self.offers_failover = status.commands.iter().any(|it| it.1.kind == "failover");
         if self.is_eventful {
+            self.attended_at = self.attended_at.map(|_| now);
             return Ok(());
+        }
+        if std::mem::take(&mut self.is_relieved) {
+            self.printed.retain(|it, _| !["failover", "abandon"].contains(&&*it.kind));
         }
         let present: BTreeSet<Action> = status.commands.iter().map(|it| it.1.clone()).collect();
         let mut withdrawn = std::mem::take(&mut self.printed);

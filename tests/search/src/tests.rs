@@ -127,6 +127,7 @@ fn command_is_needless_if_status_withdraws_it_before_a_person_has_acted() {
     assert!(!is_silent(false, &[status(false, &["rejoin"]), status(false, &[]), rest()]));
     assert!(is_silent(true, &[status(false, &["rejoin"]), rest()]));
     assert!(!is_silent(true, &[rest(), status(false, &["rejoin"]), rest()]));
+    assert!(!is_silent(false, &[status(false, &["failover"]), rest()]));
     let interval = [status(false, &[]), status(true, &["end_interval"]), rest()];
     assert!(is_silent(false, &interval[..2]) && !is_silent(false, &interval));
 }
