@@ -8,7 +8,7 @@ import { groupNotes } from "./evidence.js";
 import { serverRow } from "./servers.js";
 import { proxies, publishers, routes, witnesses } from "./tables.js";
 import { pastAttempt, recentFailover, runningAttempt } from "./timeline.js";
-import { forecasts, healthBadge, verdict } from "./verdict.js";
+import { consequences, forecasts, healthBadge, verdict } from "./verdict.js";
 
 // A report changes after its attempt has ended: the ackers catch up, and the old primary returns.
 const REREAD_MS = 5000;
@@ -25,7 +25,8 @@ function routine({ routine: it }) {
 function problems(cluster, doubt) {
   const isTold = (it) => !doubt && (it.is_consequence || it.sentence === cluster.headline?.cause);
   const found = cluster.problems.filter((it) => !isTold(it)).sort((a, b) => b.is_critical - a.is_critical);
-  return found.map((it) => keyed(`${it.code} ${it.server}`, note(it.is_critical ? "critical" : "warning", reason(it))));
+  const rest = !doubt && !cluster.headline && consequences(cluster);
+  return [found.map((it) => keyed(`${it.code} ${it.server}`, note(it.is_critical ? "critical" : "warning", reason(it)))), rest && keyed("rest", note("unknown", rest))];
 }
 
 function notes(cluster) {
@@ -74,7 +75,7 @@ export function clusterView(name, session) {
       block("pair", { class: "pair" }, section("Forecast", forecasts(cluster, doubt)), known("Servers that each manager reaches", routes)),
       cluster.publishers?.length > 0 && known("Publishers", publishers),
       cluster.proxies?.length > 0 && known("Proxies", proxies),
-      section("Past failovers and switchovers", reports && (reports.length ? reports.map((it, at) => pastAttempt(it, at === 0)) : el("p", { class: "muted" }, "None yet."))));
+      section("Past failovers and switchovers", reports && (reports.length ? reports.map((it, at) => pastAttempt(it, at === 0)) : el("p", { class: "muted" }, doubt ? "None is known." : "None yet."))));
   }
 
   function update(newest) {

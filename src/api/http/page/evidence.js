@@ -58,7 +58,8 @@ export function banner({ doubt, group, notice }, links) {
   const link = (it) => [" ", el("a", { href: it.page_url + location.hash, "data-key": it.id }, `m${it.id}\u00a0(${new URL(it.page_url).host})`)];
   const cause = doubt.isLost ? "this manager does not answer" : prose(group.headline?.cause ?? (notice || group.warnings[0] || "this manager knows no leader"));
   const age = doubt.at === undefined ? "" : ` The last data${doubt.isLost ? "" : " from a leader"} is from ${time(doubt.at)}.`;
-  return [el("p", {}, el("b", {}, "State unknown:"), " ", cause, ".", age, doubt.isLost && " Trying again."),
+  return [el("p", {}, el("b", {}, "State unknown:"), " ", cause, ".", age,
+    doubt.isLost ? " Trying again." : group.headline && " Without a majority, no failover starts."),
     links.length > 0 && el("p", {}, "Try another manager:", links.map(link))];
 }
 

@@ -38,6 +38,12 @@ export function forecasts(cluster, doubt) {
   return el("table", {}, el("tbody", {}, cluster.forecasts.map(line)));
 }
 
+// The problems that the headline or another problem explains.
+export function consequences(cluster) {
+  const folded = cluster.problems.filter((it) => it.is_consequence);
+  return folded.length > 0 && el("details", {}, el("summary", {}, `${folded.length} more from the same cause`), folded.map((it) => el("p", {}, prose(it.sentence))));
+}
+
 // The level with its reason, the cause that an operator must know first, and the one thing to do.
 export function verdict(cluster) {
   const { protection: { level, words, reason: code, why }, headline } = cluster;
@@ -45,13 +51,11 @@ export function verdict(cluster) {
   const hint = (code === "refused" || code === "loss") && cluster.servers.length === 2 && !cluster.witnesses && " With three witnesses, two servers are fully protected.";
   const lead = isMaintenance ? `Planned maintenance${level === "missing" ? ", without automatic failover" : ""}` : `${words[0].toUpperCase()}${words.slice(1)}`;
   const first = isMaintenance ? headline.cause : why;
-  const folded = cluster.problems.filter((it) => it.is_consequence);
   const tone = headline ? { outage: "critical", maintenance: "unknown" }[headline.situation] ?? "warning" : LEVELS[level] ?? "unknown";
   const line = (key, ...children) => el("p", { "data-key": key }, children);
   return note(tone, line("level", el("b", {}, `${lead}:`), " ", prose(first), ".", hint),
     headline && headline.cause !== first && line("cause", el("b", {}, headline.situation === "healing" ? "Meanwhile:" : "Needs attention:"), " ", prose(headline.cause), "."),
     cluster.paused && !first.includes(cluster.paused) && line("pause", el("b", {}, "Paused"), ` by ${cluster.paused}.`),
     cluster.primary_down_s !== undefined && line("down", `${cluster.primary} has been down for ${roughly(cluster.primary_down_s)}.`),
-    headline && line("remedy", advice(headline)),
-    folded.length > 0 && el("details", {}, el("summary", {}, `${folded.length} more from the same cause`), folded.map((it) => el("p", {}, prose(it.sentence)))));
+    headline && [line("remedy", advice(headline)), consequences(cluster)]);
 }
