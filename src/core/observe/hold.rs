@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::{
     decide::{
         ClusterView,
-        rules::server::{aside, hold},
+        rules::server::hold,
     },
     model::{Applier, Hold, Observation, Outcome, ServerFacts, ServerName, StepKind, Task},
     state::{ClusterState, Member, Standing},
@@ -46,7 +46,7 @@ impl Holds {
             },
         };
         self.0.insert(server.clone(), later);
-        let has_own_source = aside::has_own_source(state, server, after);
+        let has_own_source = state.has_own_source(server, after);
         let is_left_alone =
             later.next_step.is_some() && earlier.is_none_or(|it| it.next_step == later.next_step);
         let is_by_hand = is_left_alone

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    decide::{ClusterView, rules::server::aside},
+    decide::ClusterView,
     model::{
         Applier, Epoch, Family, Interference, Micros, Mono, Observation, Outcome, ServerFacts,
         ServerName, StepKind,
@@ -83,7 +83,7 @@ impl Interferences {
             known = known.max(found.map(|it| (it, now)));
             // The operator's undrain covers all work on the server.
             let has_returned = earlier.is_some_and(|it| it.0.was_left_out) && !answer.was_left_out;
-            let is_linked = aside::has_own_source(state, server, facts);
+            let is_linked = state.has_own_source(server, facts);
             // A reload, its record and the end of its doubt can all lie between two answers to a follower.
             let is_on_record = earlier.is_some_and(|it| it.0.replacements != answer.replacements)
                 && applies(facts);
@@ -125,8 +125,8 @@ fn between(
     if has_new_history && !is_ours || is_restored {
         return Some(Interference::HistoryReplaced);
     }
-    let has_left = aside::has_own_source(state, server, before)
-        && !aside::has_own_source(state, server, after)
+    let has_left = state.has_own_source(server, before)
+        && !state.has_own_source(server, after)
         && earlier.epoch == later.epoch;
     (has_left && !earlier.work.channel && !later.work.channel).then(|| of_channel(after))
 }

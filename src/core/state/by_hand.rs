@@ -3,9 +3,20 @@
 use std::collections::BTreeSet;
 
 use super::{ClusterState, Member, Reply, Standing, apply::Applied};
-use crate::model::{Actor, Epoch, GtidSet, Interference, PrimaryTerm, Rejection, ServerName};
+use crate::model::{
+    Actor, Epoch, GtidSet, Interference, PrimaryTerm, Rejection, ServerFacts, ServerName,
+};
 
 impl ClusterState {
+    /// Whether the server's channel names the primary, or one of the server's declared relays.
+    pub(crate) fn has_own_source(&self, server: &ServerName, facts: &ServerFacts) -> bool {
+        let primary = self.primary().and_then(|it| self.definition.server(it));
+        primary.zip(facts.replica.as_ref()).is_some_and(|(primary, link)| {
+            let relays = self.definition.relays_of(server, &primary.name);
+            relays.into_iter().chain([primary]).any(|source| link.follows(source))
+        })
+    }
+
     /// Takes a replica out of service as a drain does, or returns it. Unlike a drain, this may take the last acker.
     pub(super) fn set_aside(
         &mut self,

@@ -85,8 +85,9 @@ fn cluster_that_was_not_adopted() {
 
 #[test]
 fn ballots_name_the_state_of_the_primary() {
-    let told = |answers, hearing: Hearing| {
+    let told = |answers, hearing: Hearing, error: &str| {
         let mut view = bereft_view(&Group::adopted());
+        seen(&mut view).observations.get_mut(&name(1)).unwrap().seen = Err(error.into());
         let mut ballots = tally(Epoch(0), answers);
         for counted in ballots.ballots.values_mut() {
             // Old for a verdict, young enough for status.
@@ -99,10 +100,12 @@ fn ballots_name_the_state_of_the_primary() {
     let (down, up) = (Answer::Down, Answer::Up);
     let primary = name(1);
     let expected = Problem::PrimaryDown { primary: primary.clone() };
-    assert_eq!(told([down, down, up], Hearing::Disconnected), expected);
-    let by = vec![name(3)];
-    let expected = Problem::PrimaryUnreachable { primary: primary.clone(), by };
-    assert_eq!(told([down, down, up], Hearing::Hears { age: Micros(1) }), expected);
+    assert_eq!(told([down, down, up], Hearing::Disconnected, "no answer"), expected);
+    let (by, hears) = (vec![name(3)], Hearing::Hears { age: Micros(1) });
+    let expected = Problem::PrimaryUnreachable { primary: primary.clone(), by: by.clone() };
+    assert_eq!(told([down, down, up], hears.clone(), "no answer"), expected);
+    let expected = Problem::PrimaryRefuses { primary: primary.clone(), by };
+    assert_eq!(told([down, down, up], hears, "connection refused"), expected);
     let mut view = view(&Group::adopted(), healthy());
     seen(&mut view).tally = Some(tally(Epoch(0), [down, up, up]));
     let expected = [Problem::PrimaryDoubtful { primary, down: 1, voters: 3 }];

@@ -56,7 +56,7 @@ pub(crate) fn unreached_source(case: Case<'_>, primary: &ServerName) -> Option<P
     // The managers' own unfinished promotion leaves such links too.
     cluster.primary_term().filter(|it| it.is_open)?;
     cluster.members.iter().filter(|(_, it)| it.left_out.is_none()).find_map(|(name, _)| {
-        let facts = case.facts(name).filter(|it| !aside::has_own_source(cluster, name, it))?;
+        let facts = case.facts(name).filter(|it| !cluster.has_own_source(name, it))?;
         let link = facts.replica.as_ref().filter(|it| it.receiver == Receiver::On)?;
         let source = &cluster.definition.server_at(&link.source_host, link.source_port)?.name;
         // A replica that has missed a failover still receives from the former primary.

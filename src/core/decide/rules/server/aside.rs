@@ -10,19 +10,6 @@ use crate::{
 /// A server with more unread errant transactions than this counts as a second writer at once.
 const UNREAD: u64 = 10;
 
-/// Whether the server's channel names the primary, or one of the server's declared relays.
-pub(crate) fn has_own_source(
-    cluster: &ClusterState,
-    server: &ServerName,
-    facts: &ServerFacts,
-) -> bool {
-    let primary = cluster.primary().and_then(|it| cluster.definition.server(it));
-    primary.zip(facts.replica.as_ref()).is_some_and(|(primary, link)| {
-        let relays = cluster.definition.relays_of(server, &primary.name);
-        relays.into_iter().chain([primary]).any(|source| link.follows(source))
-    })
-}
-
 fn command(cluster: &ClusterState, server: &ServerName, seen: Option<Interference>) -> Command {
     let (name, server) = (cluster.definition.name.clone(), server.clone());
     Command::SetAside { cluster: name, epoch: cluster.epoch, server, seen }
@@ -70,7 +57,7 @@ pub(crate) fn recall(case: Case<'_>) -> Option<Command> {
             && ackers::are_too_few(case)
             && cluster.definition.server(server).is_some_and(|it| it.acker)
             && is_recallable(case, server);
-        runs && facts.read_only && has_own_source(cluster, server, facts) || is_awaited
+        runs && facts.read_only && cluster.has_own_source(server, facts) || is_awaited
     };
     let mut aside = cluster.members.iter().filter(|(name, it)| {
         it.set_aside_for().is_some() && !seen.interferences.contains_key(*name)
@@ -96,7 +83,7 @@ pub(crate) fn is_recallable(case: Case<'_>, server: &ServerName) -> bool {
         && !(facts.conditions.looks_restored
             && cluster.members.get(server).is_some_and(|it| it.has_new_history))
         && facts.conditions.outside_channels.is_empty()
-        && (facts.replica.is_none() || has_own_source(cluster, server, facts))
+        && (facts.replica.is_none() || cluster.has_own_source(server, facts))
         && cluster.attempt.as_ref().is_none_or(|it| it.opening.cause.switchover().is_none())
         && member::is_itself(cluster, server, facts)
         && !facts.has_nothing_of(primary)

@@ -1,6 +1,5 @@
 //! Keeps a person's hold on an applier on record, and says what a held replica can still do.
 
-use super::aside;
 use crate::{
     decide::{case::Case, view::ClusterView},
     model::{Discard, Hold, Interference, ServerFacts, ServerName},
@@ -37,7 +36,7 @@ pub(crate) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
     let member = cluster.members.get(server)?;
     let facts = case.facts(server).filter(|it| member.uuid.as_ref() == Some(&it.uuid));
     let lasts = |hold: &&Hold| {
-        !facts.is_some_and(|it| hold.has_ended(it, aside::has_own_source(cluster, server, it)))
+        !facts.is_some_and(|it| hold.has_ended(it, cluster.has_own_source(server, it)))
     };
     let hold = of(cluster, seen, server).filter(lasts);
     (hold.map(|it| &it.until) != member.hold.as_ref().map(|it| &it.until)).then(|| {

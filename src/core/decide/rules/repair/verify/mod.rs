@@ -12,7 +12,7 @@ pub use self::{
 use crate::{
     decide::{
         case::Case,
-        rules::server::{ackers, aside, chain, member},
+        rules::server::{ackers, chain, member},
         view::View,
     },
     model::{
@@ -97,7 +97,7 @@ fn absence(case: Case<'_>, server: &ServerName) -> Option<Absence> {
     // A binlog position of the primary means nothing behind a relay.
     let is_lost =
         facts.has_no_gtids() && !chain::relays_in_use(cluster, case.seen, server).is_empty();
-    (!runs || is_lost || !aside::has_own_source(cluster, server, facts))
+    (!runs || is_lost || !cluster.has_own_source(server, facts))
         .then_some(Absence::NotReplicating)
 }
 
