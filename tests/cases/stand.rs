@@ -277,6 +277,16 @@ pub fn wait_held(host: &Host) {
     wait("an applier to come to the table", || host.sql_value(sql).is_ok_and(|it| it == "1"));
 }
 
+/// Waits until all of a server's `max_connections` are in use.
+pub fn wait_full(host: &Host) {
+    let sql = "SELECT variable_value + 0 >= @@max_connections FROM performance_schema.global_status \
+               WHERE variable_name = 'Threads_connected'";
+    wait("a server without a free connection", || match host.sql_value(sql) {
+        Ok(is_full) => is_full == "1",
+        Err(error) => error.to_string().contains("Too many connections"),
+    });
+}
+
 /// Kills a server, and starts it with more settings.
 pub fn restart_with(server: &Host, lines: &str) {
     server.kill_mysqld().unwrap();

@@ -143,8 +143,8 @@ fn ackers_get_in_when_waiting_commits_hold_every_connection() {
     stand::writes_again(&mut writer, 0);
     lab.split("db1", "db2").unwrap();
     lab.split("db1", "db3").unwrap();
-    wait_reason(&group, "problem.cannot_commit", "max_connections");
-    wait_reason(&group, "problem.last_acker_lost", "");
+    stand::wait_full(&db1);
+    wait_reason(&group, "problem.last_acker_lost", "db2 and db3 receive nothing");
     lab.heal().unwrap();
     stand::writes_again(&mut writer, stand::now());
     stand::nothing_lost(&lab, writer, "db1");

@@ -20,11 +20,8 @@ fn needed_witness_gets_in_when_waiting_commits_hold_every_connection() {
     stand::writes_again(&mut writer, 0);
     lab.host("db2").unwrap().kill_mysqld().unwrap();
     ["w2", "w3"].iter().for_each(|it| group.witness(it).unwrap().kill().unwrap());
-    group
-        .wait_cluster("a full primary", SOON, |it| {
-            it["problems"].to_string().contains("max_connections")
-        })
-        .unwrap();
+    stand::wait_full(&lab.host("db1").unwrap());
+    stand::wait_problem(&group, "problem.last_acker_lost");
     group.start_witness("w3").unwrap();
     stand::writes_again(&mut writer, stand::now());
 }
