@@ -149,9 +149,9 @@ impl MysqlSession {
         }
         if matches!(action, SqlAction::Clone { .. }) {
             if done.as_ref().is_err_and(|fault| fault.code() == Some(UNKNOWN_VARIABLE)) {
-                let installed = self.wire.run(self.dialect.install_clone(), deadline).await;
-                let what = "load the clone plugin";
-                installed.map_err(|fault| failed(&fault, what, &label, None))?;
+                // A clone that keeps the old data runs under `super_read_only`, which forbids the installation.
+                let install = vec![self.dialect.install_clone().to_owned()];
+                self.install_plugins("load the clone plugin", install, deadline).await?;
                 done = self.wire.run(&sql, deadline).await;
             }
             if done.as_ref().is_err_and(|fault| fault.code() == Some(NOT_SUPERVISED)) {

@@ -79,7 +79,7 @@ fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
         "kill -9 $(cat first.pid); for host in db1 db3; do ssh $host systemctl restart conclave; done",
     );
     stand::wait("a leader", || try_on(db1, &dry_run).status.success());
-    println!("{}", on_within(stand::SOON * 3, db1, &format!("{REPLACE} --yes 2>&1")));
+    println!("{}", on_within(stand::SOON * 2, db1, &format!("timeout 110 {REPLACE} --yes 2>&1")));
     site.await_protection();
     on(db4, "systemctl is-active conclave conclave-witness conclave-guard");
     assert!(on(db1, &format!("{REPLACE} --yes")).contains("db2 is replaced"));
