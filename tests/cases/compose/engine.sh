@@ -28,7 +28,7 @@ configure() {
     # podman's default limits are higher than those of some machines, and crun refuses mixed control groups.
     cat >"$CONTAINERS_CONF" <<END
 [containers]
-default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=$(ulimit -Hu | sed 's/unlimited/-1/'):$(ulimit -Hu | sed 's/unlimited/-1/')"]
+default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=4096:4096"]
 netns = "$1"
 log_driver = "k8s-file"
 [engine]
