@@ -198,8 +198,7 @@ impl Findings {
         let lacks_ssh = ssh.no_ssh && !plan.definition.policy.watch_only;
         let harden = match lacks_ssh && plan.definition.mode == Mode::Quorum {
             true => format!(
-                "{harden}The managers cannot check how mysqld is stopped. Once each container has stop_signal: SIGKILL, run:\n  \
-                 conclave set {} 'assume=[\"kill_signal\"]'\n",
+                "  conclave set {} 'assume=[\"kill_signal\"]'    once each container has stop_signal: SIGKILL\n{harden}",
                 self.cluster
             ),
             false => harden,
