@@ -47,6 +47,10 @@ impl Silence {
     /// # Errors
     /// The commands that status has printed and then withdrawn, although no person has acted.
     pub fn see(&mut self, status: &Status, now: u64) -> Result<(), String> {
+        // A routine is a person's command that is still running.
+        if status.has_routine {
+            self.attend(now);
+        }
         for (code, action) in &status.commands {
             self.printed.entry(action.clone()).or_insert_with(|| (code.clone(), now));
         }
