@@ -211,7 +211,7 @@ impl Blocker {
                 "Start or repair another replica that has acker = true. Or end the backup or the delay on that replica."
             }
             Blocker::DonorHeld { .. } => return now(Action::Repair, "Start or repair replication on SERVER while the primary runs.").or(failover, "If the primary is down, run {}."),
-            Blocker::NoLogin => return now(Action::Look("check ssh CLUSTER"), "Check sshd on the host of SERVER, and run {}."),
+            Blocker::NoLogin => "Check that the host of SERVER runs, and check its sshd.",
             Blocker::NoNewConnections { .. } => return now(Action::Repair, "Check the firewall and the error log of SERVER, and the managers' account there.").or(Action::StopMysqld, "If SERVER is the primary and stays like this, stop its mysqld, and the managers fail over."),
             Blocker::PasswordsExpire { .. } => {
                 "On the primary, run ALTER USER ... PASSWORD EXPIRE NEVER for these accounts. If the primary is down, run it on \

@@ -48,7 +48,7 @@ fn rejoin_refuses_to_clone_a_myisam_table_and_keeps_a_table_that_only_the_server
     stand::wait("status to name the table", || {
         let said = say(&group, &["status", "app1"]).1;
         assert!(!said.contains("--inject-empty"), "{said}");
-        said.contains("`conclave rejoin` first: table app.old on")
+        said.contains("the reason against a rejoin: table app.old on")
     });
     let rejoin = ["rejoin", "app1", "db1", "--discard-all", "--yes"];
     let refusal = || say(&group, &[&rejoin[..4], &["--dry-run"]].concat()).1;

@@ -52,6 +52,7 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     browser.wait_text("db1 has been down for ");
     stand::wait("one alarm alone", || alarms() == 1);
     browser.look("outage");
+    stand::wait("the host's word on mysqld", || first_lines().contains("conclave failover app1"));
     let lines = first_lines();
     assert!(lines.contains("db1 is down") && lines.contains("conclave failover app1"), "{lines}");
     act(&browser, "Fail over", "The failover is complete");

@@ -60,6 +60,15 @@ impl Play<'_> {
             &[(At::Here, Act::RepairNetwork), (At::All, Act::HostUp), (At::All, Act::Thaw)],
             "db1",
         )?;
+        // Status leaves the end of a hold on an applier to the person who has stopped it.
+        let mut acts = self.story.triggers.iter().flat_map(|it| it.steps);
+        if acts.any(|it| matches!(it.1, Act::Sql("STOP REPLICA") | Act::Fault("stop_replica"))) {
+            let broken =
+                self.status().reasons.into_iter().filter(|it| it.code == "problem.replica_broken");
+            for server in broken.filter_map(|it| it.server) {
+                self.act(Act::Sql("START REPLICA"), &server, &server)?;
+            }
+        }
         let end = self.site.now() + RECOVERY_MS * 1000;
         let is_well = |me: &mut Self| {
             let since = me.site.now().saturating_sub(1_000_000);

@@ -18,7 +18,8 @@ fn obeying_is_harmless_beside_slow_work_and_bad_networks() {
     for trigger in SLOW {
         for shape in ["+heal", "", "+heal+witnesses+two"] {
             let story = format!("quorum+units+obeyed{shape}; then {}", trigger.name);
-            assert_eq!(broken(&story, |_| {}), [], "{story}");
+            let (outcome, _) = search::play(&story.parse().unwrap(), false).unwrap();
+            assert_eq!(outcome.violations, [], "{story}");
         }
     }
 }

@@ -174,9 +174,12 @@ fn first_remedy_is_a_rejoin_if_commits_wait_for_a_quarantined_acker() {
     run.until(20_000, "the quarantine", |it| first(it).is_some_and(|it| it.kind == "rejoin"));
     let other = 3 - run.primary_ix();
     run.world(|it| it.power_off(other));
-    run.pass(2_000);
+    run.until(20_000, "hanging commits", |world| {
+        world
+            .status()
+            .is_some_and(|it| it.reasons.iter().any(|it| it.code == "problem.last_acker_lost"))
+    });
     let status = run.world(|it| it.status()).unwrap();
-    assert!(status.reasons.iter().any(|it| it.code == "problem.last_acker_lost"), "{status:?}");
     assert_eq!(
         (&*status.remedy[0].kind, status.remedy[0].server.as_deref()),
         ("rejoin", Some("db1")),

@@ -133,6 +133,11 @@ pub(crate) fn dead(case: Case<'_>, request: Option<&OperatorRequest>) -> Vec<Ref
     }
 }
 
+/// Whether the votes on a primary may be older than its start.
+pub(crate) fn has_just_started(facts: &crate::model::ServerFacts) -> bool {
+    facts.uptime_seconds < RETURNING_SECONDS
+}
+
 /// The primary has just been started, and has answered this manager since the suspicion began. The other managers
 /// vote it down because they need another moment to notice.
 pub(crate) fn returned(case: Case<'_>) -> Option<Refusal> {
@@ -140,7 +145,7 @@ pub(crate) fn returned(case: Case<'_>) -> Option<Refusal> {
     let facts = case.facts(server)?;
     let age = case.view.now.since(case.seen.observations.get(server)?.at);
     let is_outdated = case.seen.doubt.is_some_and(|doubt| doubt < age);
-    let is_new = facts.uptime_seconds < RETURNING_SECONDS && !is_outdated;
+    let is_new = has_just_started(facts) && !is_outdated;
     is_new.then(|| Refusal::PrimaryAlive { server: server.clone() })
 }
 

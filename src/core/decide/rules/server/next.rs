@@ -42,6 +42,8 @@ pub(crate) enum Awaited {
     Primary,
     /// A failover or a switchover is running.
     Attempt,
+    /// A routine is running, and the server is drained.
+    Routine,
     /// A majority has not voted the primary down.
     Votes,
     /// The primary refuses connections, and the votes or the replicas do not show its end yet.

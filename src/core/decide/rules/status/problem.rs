@@ -114,6 +114,9 @@ fn rests_on_old_probe(case: Case<'_>, problem: &Problem) -> bool {
                 || view.now.since(seen.progress_at) < crate::decide::view::FRESH
                     && seen.witnesses.values().any(|it| it.at < seen.progress_at && it.seen.is_ok())
         }
+        Problem::SourceUnreached { replica, .. } => {
+            is_old(replica) || cluster.primary().is_some_and(is_old)
+        }
         Problem::PrimaryRestarted { .. }
         | Problem::PrimaryReadOnly { .. }
         | Problem::TwoWritable { .. }

@@ -9,7 +9,7 @@ use crate::{
             detection::verdict,
             repair::{heal, verify},
             server::{
-                doubt, errant, fitness, hosts,
+                doubt, errant, fitness,
                 next::{Awaited, Cause, Next},
             },
         },
@@ -137,19 +137,8 @@ pub(crate) fn of_interval(case: Case<'_>) -> Next {
             let command = Command::EndInterval { cluster: cluster.definition.name.clone() };
             Next::Propose(Goal::EndInterval, Box::new(command))
         }
-        Some(_) if trusts_healing && cluster.members.keys().all(|it| may_heal(case, it)) => {
-            Next::Wait(Awaited::Healing, Goal::EndInterval)
-        }
+        Some(_) if trusts_healing => Next::Wait(Awaited::Healing, Goal::EndInterval),
         Some(_) | None => Next::NeedsOperator(Cause::Interval),
-    }
-}
-
-/// Whether the server may be in service again without a command. A host or a network may return by itself.
-fn may_heal(case: Case<'_>, server: &ServerName) -> bool {
-    match of_server(case, server) {
-        Next::NeedsOperator(Cause::Drained | Cause::CutOff | Cause::Mute | Cause::HostLost) => true,
-        Next::NeedsOperator(_) => hosts::is_silent(case, server),
-        _ => true,
     }
 }
 

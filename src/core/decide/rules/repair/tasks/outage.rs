@@ -5,6 +5,7 @@ use crate::{
     decide::{
         case::Case,
         rules::{
+            detection::verdict,
             failover::{gate, request},
             server::{
                 crash,
@@ -42,7 +43,11 @@ pub(crate) fn of_primary(case: Case<'_>) -> Next {
                 failover(Awaited::Probe)
             }
             // The votes are older than its answer.
-            Next::InService if case.facts(primary).is_some_and(ServerFacts::is_writable) => {
+            Next::InService
+                if case
+                    .facts(primary)
+                    .is_some_and(|it| it.is_writable() || gate::has_just_started(it)) =>
+            {
                 Next::Wait(Awaited::Probe, Goal::Check)
             }
             _ => own,
@@ -103,9 +108,15 @@ pub(crate) fn work(case: Case<'_>) -> Option<Goal> {
         };
         let stands_still = matches!(
             next,
-            Next::Retry(_) | Next::Wait(Awaited::Host | Awaited::Primary | Awaited::OtherServer, _)
+            Next::Retry(_)
+                | Next::Wait(
+                    Awaited::Host | Awaited::Primary | Awaited::OtherServer | Awaited::Routine,
+                    _
+                )
         );
-        let is_well = case.cluster.is_primary(server) && of_server(case, server) == Next::InService;
+        let is_well = case.facts(server).is_some_and(ServerFacts::is_writable)
+            && !verdict::is_in_doubt(case)
+            && of_server(case, server) == Next::InService;
         next.goal().filter(|_| !stands_still && !is_well)
     })
 }

@@ -40,6 +40,10 @@ pub(crate) fn of_server(case: Case<'_>, server: &ServerName) -> Next {
         Next::Wait(Awaited::Probe, Goal::Check) if !is_fresh => {
             decide(case, server, true).after_probe()
         }
+        // A routine ends its own drains.
+        Next::NeedsOperator(Cause::Drained) if case.cluster.running_routine().is_some() => {
+            Next::Wait(Awaited::Routine, Goal::Check)
+        }
         next => next,
     }
 }

@@ -241,6 +241,7 @@ fn unprotected(case: Case<'_>, findings: Assessment<'_>) -> Option<Headline> {
     }
     let [interval @ Refusal::LastFailoverInterval { .. }] = &refusals[..] else { return None };
     let primary = cluster.primary()?;
-    let advice = remedy::of_next(case, primary, &tasks::aftercare::of_interval(case))?;
-    Some(commanded(Situation::Interval, interval.sentence(), advice.on(primary)))
+    let next = tasks::aftercare::of_interval(case);
+    let advice = remedy::of_next(case, primary, &next)?;
+    Some(commanded(Situation::Interval, interval.sentence(), advice.on(next.goal().map(|_| primary))))
 }

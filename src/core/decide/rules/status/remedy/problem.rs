@@ -8,7 +8,7 @@ use crate::{
             failover::gate,
             repair::tasks::{self, aftercare},
             server::{
-                ackers, hosts,
+                ackers, check, hosts,
                 next::{Awaited, Cause, Next},
                 reach, start,
             },
@@ -166,6 +166,10 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
             Action::BringHostBack,
             "Bring the host of SERVER back. If it runs, check its sshd, and [ssh] in each manager's secrets file.",
         )),
+        Requirement { what, .. } if is_symptom(case, server, what) => match next {
+            _ if is_primary || next == Next::InService => Some(wait(Goal::Check)),
+            _ => of(&next),
+        },
         // The work on a server may end these, and an operator's command would disturb that work.
         Requirement { .. }
         | NotReady { .. }
@@ -198,6 +202,21 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
         }
         _ => None,
     }
+}
+
+/// Whether an unmet requirement tells of a connection or an audit that is under way, and of no setting.
+fn is_symptom(case: Case<'_>, server: &ServerName, what: &str) -> bool {
+    let Some((defined, facts)) = case.cluster.definition.server(server).zip(case.facts(server))
+    else {
+        return false;
+    };
+    let found = check::warnings(check::Subject::of(case, defined, facts));
+    found.iter().filter(|it| it.need.what == what).any(|it| match it.check.code {
+        "acknowledging" => true,
+        "known_ackers" | "semi_sync_active" => tasks::work(case).is_some(),
+        "semi_sync_enabled" => !facts.is_writable() && tasks::of_primary(case).goal().is_some(),
+        _ => it.is_awaited && !it.need.is_certain,
+    })
 }
 
 /// A failover may wait for the end of a blocker, and the primary may stay away.

@@ -1,5 +1,7 @@
 //! The action for a refusal of the gate.
 
+use std::slice::from_ref;
+
 use super::of_next;
 use crate::{
     decide::{
@@ -14,12 +16,13 @@ use crate::{
                 next::{Awaited, Cause, Next},
                 reach,
             },
+            status::pending_probes,
         },
         view::{OperatorRequest, View},
     },
     model::{
         Actor, Blocker, ClusterName, Refusal, ServerName,
-        advice::{Action, Advice, Failover, Goal, chosen},
+        advice::{Action, Advice, Failover, Goal, chosen, now},
     },
 };
 
@@ -32,9 +35,21 @@ pub fn of_refusal(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice 
 /// [`of_refusal`] for a forecast. The managers' present work may end that refusal, or the need for a failover.
 pub fn of_forecast(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice {
     let advice = of_refusal(view, name, refusal);
-    let work = Case::of(view, name).filter(|_| advice.has_command()).and_then(tasks::work);
-    let words = "The managers check this again after their present work.";
-    work.map_or(advice, |goal| crate::model::advice::now(Action::Wait(goal), words))
+    let work =
+        |goal| now(Action::Wait(goal), "The managers check this again after their present work.");
+    let milder =
+        Case::of(view, name).filter(|_| advice.has_command()).and_then(|case| match refusal {
+            // Only an operator ends these.
+            Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
+            Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => {
+                let (primary, next) =
+                    (case.cluster.primary()?, tasks::aftercare::of_interval(case));
+                Some(of_next(case, primary, &next)?.on(next.goal().map(|_| primary)))
+            }
+            _ if pending_probes::are_refusals(case, from_ref(refusal)) => Some(work(Goal::Check)),
+            _ => tasks::work(case).map(work),
+        });
+    milder.unwrap_or(advice)
 }
 
 /// `None`: the refusal's own remedy.
@@ -53,10 +68,7 @@ fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     }
     let is_of_interval = matches!(refusal, Refusal::LastFailoverInterval { .. });
     if !is_primary_down(case) {
-        let (primary, next) = (case.cluster.primary()?, tasks::aftercare::of_interval(case));
-        return of_next(case, primary, &next)
-            .filter(|_| is_of_interval && next.goal().is_some())
-            .map(|it| it.on(primary));
+        return None;
     }
     if let Refusal::NoCandidate { .. } = refusal {
         let mut all = case.cluster.members.keys();
@@ -114,6 +126,7 @@ pub(crate) fn failover(case: Case<'_>, wanted: Option<&ServerName>) -> Option<Fa
 pub(crate) fn server_to_start(case: Case<'_>) -> Option<&ServerName> {
     case.cluster.members.keys().find(|it| {
         !case.cluster.is_primary(it)
+            && case.cluster.members[*it].left_out.is_none()
             && case.facts(it).is_none()
             && case.seen.logins.get(*it) == Some(&Ok(()))
             && !hosts::is_silent(case, it)
@@ -121,7 +134,6 @@ pub(crate) fn server_to_start(case: Case<'_>) -> Option<&ServerName> {
                 tasks::of_server(case, it),
                 Next::Retry(_)
                     | Next::Wait(Awaited::Attempt | Awaited::Primary | Awaited::OtherServer, _)
-                    | Next::NeedsOperator(Cause::Drained)
             )
     })
 }

@@ -15,7 +15,7 @@ use crate::{
     },
     model::{
         Discard, Micros, Problem, ServerName,
-        advice::{Action, Advice, Failover, Goal, chosen, now, wait},
+        advice::{Action, Advice, Goal, chosen, now, wait},
     },
 };
 
@@ -33,12 +33,13 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
     };
     Some(match next {
         Next::Wait(Awaited::Attempt, _) => once("the new primary is in place"),
+        Next::Wait(Awaited::Routine, _) => once("the running routine allows it"),
         Next::Wait(Awaited::Verdict, _) => Problem::PrimaryRefuses { primary: server.clone(), by: Vec::new() }.remedy(),
         Next::Wait(Awaited::Votes, _) => now(Action::Wait(goal), "The managers fail over if a majority confirms that SERVER is down.")
             .or(Action::Repair, "If it runs, check the network, max_connections, and the managers' MySQL account and password."),
         _ if goal == Goal::Failover => wait(goal),
         Next::Wait(Awaited::Primary, Goal::MoveVip | Goal::Compare) => once("the primary takes writes"),
-        Next::Wait(Awaited::Healing, _) => once("every server replicates").say("No command is needed."),
+        Next::Wait(Awaited::Healing, _) => once("every server replicates or is drained").say("No command is needed."),
         _ if hosts::is_silent(case, server) => now(Action::BringHostBack, "Bring the host of SERVER back.")
             .and(Action::Wait(goal), "The managers then take SERVER back without a command."),
         Next::Retry(_) if rejoin::awaits_consent(case, server) => of_request(case, server, None)?,
@@ -215,10 +216,9 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
             }
         };
         // The gate takes a few seconds to accept this reason for a failover.
-        let failover = match gate::is_deserted(case, gate::DESERTED) {
-            true => super::refusal::failover(case, None).filter(|it| !it.accepts_loss),
-            false => Some(Failover::PLAIN),
-        };
+        let failover =
+            gate::is_deserted(case, gate::DESERTED).then(|| super::refusal::failover(case, None));
+        let failover = failover.flatten().filter(|it| !it.accepts_loss);
         return Some(match failover {
             Some(it) => {
                 repair.or(Action::Failover(it), "To restore the writes without that, run {}.")
