@@ -171,7 +171,11 @@ impl Booths {
     pub(super) async fn certificate(&self, addr: &str) -> Option<pb::CertificateReply> {
         let mut client = self.client(addr)?;
         let answer = timeout(PATIENCE, client.certificate(pb::CertificateRequest {})).await;
-        Some(answer.ok()?.ok()?.into_inner())
+        let Ok(Ok(answer)) = answer else {
+            self.forget(addr);
+            return None;
+        };
+        Some(answer.into_inner())
     }
 
     /// Closes all connections, so that the next ones show a renewed certificate.
