@@ -25,8 +25,6 @@ fn each_change_is_told_once_although_managers_are_lost() {
         table(&webhook),
         client.ip()
     );
-    hooks::hook(&group, &tables);
-    stand::wait_recorded(&group, "alerted");
 
     let leader = group.leader().unwrap().unwrap();
     let others: Vec<String> = group.names().into_iter().filter(|it| *it != leader).collect();
@@ -59,6 +57,9 @@ fn each_change_is_told_once_although_managers_are_lost() {
     printed("db3 is drained by operator admin (new disk)");
     group.expect("m1", &["undrain", "app1", "db3"]).unwrap();
     assert!(group.expect("m1", &["undrain", "app1", "db3"]).unwrap().contains("is not drained"));
+    hooks::hook(&group, &tables);
+    stand::wait_recorded(&group, "alerted");
+
     group.expect("m1", &["pause", "app1", "--reason", "the \"big\" ALTER"]).unwrap();
     assert!(alerted("protection.lost").contains("the \"big\" ALTER"));
     // A leader that is lost before its record may cause one repetition.
@@ -80,20 +81,39 @@ fn each_change_is_told_once_although_managers_are_lost() {
     lab.host("db1").unwrap().start_mysqld().unwrap();
     assert!(alerted("protection.regained").starts_with("app1 is protected"));
 
+    // A failover that takes longer than 10 s is told after the loss of the protection.
     lab.host(&second).unwrap().kill_mysqld().unwrap();
-    assert!(alerted("failover.finished").contains(&format!("from {second} to ")));
-    stand::wait("the second report", || mails.taken().len() == 5);
+    let are_there = |count: usize| {
+        let counts = || [webhook.alerts().len(), hooked().lines().count(), mails.taken().len()];
+        stand::wait("the alerts", || counts().iter().all(|it| *it >= count));
+        assert_eq!(counts(), [count; 3], "{:#?}", webhook.alerts());
+        webhook.alerts()
+    };
+    let mut pair = are_there(6).split_off(4);
+    pair.sort_by_key(|it| it["code"].to_string());
+    assert_eq!([&pair[0]["code"], &pair[1]["code"]], ["failover.finished", "protection.lost"]);
+    assert!(pair[0]["text"].to_string().contains(&format!("from {second} to ")), "{pair:?}");
+
     group.kill(&leader).unwrap();
     group.kill(&others[1]).unwrap();
-    assert!(alerted("protection.unknown").contains("reaches no majority"));
-    printed("no quorum");
-    stand::wait("the last mail", || mails.taken().len() >= 6);
-    let subjects =
-        ["NOT protected", "is refused", "failover", "is protected", "failover", "may be NOT"];
-    assert_eq!(mails.taken().len(), subjects.len());
-    for (mail, words) in mails.taken().iter().zip(subjects) {
-        let subject = mail.text.lines().find(|it| it.starts_with("Subject: ")).unwrap();
-        assert!(subject.contains("app1") && subject.contains(words), "{subject}");
+    assert_eq!(are_there(7)[6]["code"], "protection.unknown");
+    for log in [&lines, &stream] {
+        stand::wait("the stream to say that it cannot know", || {
+            let text = fs::read_to_string(log).unwrap();
+            text.rfind("status.unknown") > text.rfind("status.known")
+        });
+    }
+    let subjects = Vec::from_iter(mails.taken().into_iter().filter_map(|mail| {
+        mail.text.lines().find(|it| it.starts_with("Subject: app1")).map(str::to_owned)
+    }));
+    for (words, count) in [
+        ("is NOT", 2),
+        ("is refused", 1),
+        ("is protected", 1),
+        ("Master failover", 2),
+        ("may be", 1),
+    ] {
+        assert_eq!(subjects.iter().filter(|it| it.contains(words)).count(), count, "{subjects:?}");
     }
     println!("{}\n{:#?}", fs::read_to_string(&lines).unwrap(), webhook.alerts());
 }
