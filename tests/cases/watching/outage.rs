@@ -70,6 +70,8 @@ fn page_and_status_name_the_cause_of_an_outage_and_the_page_ends_it() {
     stand::wait_problem(&group, "problem.set_aside");
     group.expect("m1", &["undrain", "app1", "db1"]).unwrap();
     stand::examined(&group, "db1");
+    browser.wait_text("ERRANT");
+    assert!(!browser.text().contains("may have lost writes"), "db1 got them after its return");
     browser.press("Rejoin…");
     browser.wait_text("--discard-all");
     browser.look("refused-rejoin");

@@ -69,7 +69,7 @@ export function serverRow(server, cluster, doubt, button) {
     el("div", { class: doubt?.isLost && "muted" }, doubt?.isLost ? "state unknown" : state),
     el("div", { class: "muted position" }, !doubt?.isLost && [
       server.server_version && el("div", { "data-key": "version" }, `version ${server.release ?? server.server_version}`),
-      position && el("div", { "data-key": "position", "data-copied": true }, `${server.missing ? "transactions:" : "position"} ${position}`)]),
+      position && el("div", { "data-key": "position", "data-copied": true }, `${server.missing || server.errant ? "transactions:" : "position"} ${position}`)]),
     el("div", { class: "action" }, action && button(verb, (newest) => action(newest, server.name))),
     details(server, doubt), remarks(server, cluster, doubt));
 }

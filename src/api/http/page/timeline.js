@@ -89,8 +89,7 @@ export function pastAttempt(report, isOpen) {
 export function recentFailover(cluster, reports, now) {
   const report = reports.find((it) => it.outcome === "promoted" && !isSwitchover(it));
   if (!report || cluster.health === "critical" || now - report.opened_wall_ms > RECENT_MS) return false;
-  // The status is newer than the report, and may already name transactions that clients have seen.
-  const isDoubted = cluster.servers.some((it) => it.name === report.old_primary && it.extra?.doubts.length > 0);
-  return el("p", { class: "recent" }, el("b", {}, `Failover ${report.id}`), ` at ${time(report.opened_wall_ms)}: ${report.old_primary} → ${report.new_primary}.`,
-    LOSS[isDoubted && report.loss_form !== "lost" ? "possible" : report.loss_form]);
+  // The status is newer than the report, and its problems rest on the same findings.
+  const form = cluster.failed_over_wall_ms === report.opened_wall_ms ? cluster.loss_form : report.loss_form;
+  return el("p", { class: "recent" }, el("b", {}, `Failover ${report.id}`), ` at ${time(report.opened_wall_ms)}: ${report.old_primary} → ${report.new_primary}.`, LOSS[form]);
 }
