@@ -28,7 +28,7 @@ const code = (text) => el("code", {}, text.split(" ").map((word, at) => [at > 0 
 // `commands` are the parts of the text that are known to be commands.
 export function prose(text, commands = []) {
   const known = commands.map((it) => `\`${it}\``).find((it) => text.includes(it));
-  if (known) return text.split(known).map((part, at) => [at > 0 && ["`", code(known.slice(1, -1)), "`"], prose(part, commands)]);
+  if (known) return text.split(known).map((part, at) => [at > 0 && code(known), prose(part, commands)]);
   return text.split(QUOTED).map((part, at) => (at % 2 ? code(part) : part));
 }
 

@@ -42,12 +42,12 @@ function details(server, doubt) {
 }
 
 // The lines below a server: its error, an operator's drain, and the managers' work on it.
-function remarks(server, cluster, doubt) {
+function remarks(server, cluster, doubt, isMarked) {
   const line = (key, ...children) => el("div", { class: "remark", "data-key": key }, children);
   const { drain: it } = server;
   const repairs = cluster.chores.filter((step) => step.target === server.name && step.state !== "done" && step.state !== "found_done");
   return [it && line("drain", `Drained by ${it.by}`, it.ends_wall_ms && ` until ${time(it.ends_wall_ms)}`, it.reason && `: ${it.reason}`),
-    !doubt?.isLost && server.state_short && line("error", server.state),
+    isMarked && server.state_short && line("error", server.state),
     !doubt && repairs.map((step) => line(step.id, `Repair, ${step.state}: `, prose(step.sentence), progress(step)))];
 }
 
@@ -66,10 +66,10 @@ export function serverRow(server, cluster, doubt, button) {
       server.depth > 0 && el("span", { class: "muted", "aria-hidden": "true", "data-key": "branch" }, "└ "),
       el("b", {}, server.name), badge(roleTone, ROLES[server.role] ?? server.role), word && [" ", badge(`${tone} solid`, word)],
       server.delay_s > 0 && [" ", badge("info", `delayed ${roughly(server.delay_s)}`)]),
-    el("div", { class: doubt?.isLost && "muted" }, doubt?.isLost ? "state unknown" : state),
+    el("div", { class: doubt?.isLost && "muted" }, doubt?.isLost ? "state unknown" : state !== word && state),
     el("div", { class: "muted position" }, !doubt?.isLost && [
       server.server_version && el("div", { "data-key": "version" }, `version ${server.release ?? server.server_version}`),
       position && el("div", { "data-key": "position", "data-copied": true }, `${server.missing || server.errant ? "transactions:" : "position"} ${position}`)]),
     el("div", { class: "action" }, action && button(verb, (newest) => action(newest, server.name))),
-    details(server, doubt), remarks(server, cluster, doubt));
+    details(server, doubt), remarks(server, cluster, doubt, tone !== undefined));
 }
