@@ -5,7 +5,7 @@ use conclave_core::{
     decide::{
         View,
         case::Case,
-        rules::status::{forecast, preflight, problem},
+        rules::status::{forecast, preflight, problem, remedy},
     },
     model::{Blocker, ClusterName, Problem, ServerName},
 };
@@ -151,13 +151,14 @@ fn no_login(me: u64, server: &ServerName, why: &str) -> FindingDocument {
 }
 
 fn of_problem(view: &View, name: &ClusterName, found: &Problem) -> FindingDocument {
+    // MHA's checks run without managers, so nobody may be at work.
+    let advice = Some(remedy::of_problem(view, name, found)).filter(|it| !it.is_wait());
     FindingDocument {
         server: found.server().map(ToString::to_string),
         code: Some(found.code().into()),
         health: if found.is_critical() { Health::Critical } else { Health::Warning },
         what: found.sentence(),
-        remedy: conclave_core::decide::rules::status::remedy::of_problem(view, name, found)
-            .text(name),
+        remedy: advice.unwrap_or_else(|| found.remedy().on(found.server())).text(name),
     }
 }
 

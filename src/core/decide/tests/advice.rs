@@ -156,3 +156,18 @@ fn wait_for_a_probe_carries_its_goal() {
     assert_eq!(next, Next::Wait(Awaited::Probe, Goal::Replicate));
     assert_eq!(actions(&view, "problem.former"), [Action::Wait(Goal::Rejoin)]);
 }
+
+#[test]
+fn harden_is_advised_only_in_quorum_mode() {
+    use crate::model::Mode;
+    let problem = Problem::Requirement { server: name(1), what: "a setting".into() };
+    let has_command = |mode| {
+        let mut group = Group::adopted();
+        group.cluster_mut().definition.mode = mode;
+        remedy::of_problem(&view(&group, healthy()), &"app1".into(), &problem).has_command()
+    };
+    assert_eq!(
+        [Mode::Quorum, Mode::Fenced, Mode::BestEffort].map(has_command),
+        [true, false, false]
+    );
+}

@@ -166,30 +166,21 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
             Action::BringHostBack,
             "Bring the host of SERVER back. If it runs, check its sshd, and [ssh] in each manager's secrets file.",
         )),
-        Requirement { what, .. } if is_symptom(case, server, what) => match next {
-            _ if is_primary || next == Next::InService => Some(wait(Goal::Check)),
-            _ => of(&next),
-        },
+        Requirement { what, .. } => of_requirement(case, (server, &next), what),
         // The work on a server may end these, and an operator's command would disturb that work.
-        Requirement { .. }
-        | NotReady { .. }
+        NotReady { .. }
         | NoGtids { .. }
         | AwaitsRestart { .. }
         | UnloggedImport { .. }
         | WrongIdentity { .. }
         | EventsNotMoved { .. }
-            if is_at_work(&next, problem) =>
+            if is_at_work(&next, matches!(problem, NotReady { .. })) =>
         {
-            let words = "The managers are working on SERVER, and check this again afterwards.";
-            Some(now(Action::Wait(next.goal()?), words))
+            Some(now(Action::Wait(next.goal()?), AT_WORK))
         }
         NotReady { .. } => {
             let grants = Action::Grants(Some(cluster.definition.admin_account.clone()));
             Some(problem.remedy().with_options(grants))
-        }
-        // `conclave cluster harden` checks nothing in the other modes.
-        Requirement { .. } if cluster.definition.mode != Mode::Quorum => {
-            Some("Change this setting on SERVER.".into())
         }
         UnloggedImport { .. } | RowsDiffer { doubted: None, .. }
             if case.facts(server).is_some_and(|it| it.replica_is_running())
@@ -204,25 +195,43 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
     }
 }
 
-/// Whether an unmet requirement tells of a connection or an audit that is under way, and of no setting.
-fn is_symptom(case: Case<'_>, server: &ServerName, what: &str) -> bool {
-    let Some((defined, facts)) = case.cluster.definition.server(server).zip(case.facts(server))
-    else {
-        return false;
-    };
-    let found = check::warnings(check::Subject::of(case, defined, facts));
-    found.iter().filter(|it| it.need.what == what).any(|it| match it.check.code {
-        "acknowledging" => true,
-        "known_ackers" | "semi_sync_active" => tasks::work(case).is_some(),
-        "semi_sync_enabled" => !facts.is_writable() && tasks::of_primary(case).goal().is_some(),
-        _ => it.is_awaited && !it.need.is_certain,
+const AT_WORK: &str = "The managers are working on SERVER, and check this again afterwards.";
+
+/// An unmet requirement may tell of a connection or an audit that is under way, and of no setting.
+fn of_requirement(
+    case: Case<'_>,
+    (server, next): (&ServerName, &Next),
+    what: &str,
+) -> Option<Advice> {
+    let definition = &case.cluster.definition;
+    let both = definition.server(server).zip(case.facts(server));
+    let all = both.map(|it| check::warnings(check::Subject::of(case, it.0, it.1)));
+    let found = all.into_iter().flatten().find(|it| it.need.what == what);
+    let (code, is_certain) =
+        found.as_ref().map_or(("", true), |it| (it.check.code, it.need.is_certain));
+    let is_closed = || case.facts(server).is_some_and(|it| !it.is_writable());
+    Some(match code {
+        "acknowledging" if *next != Next::InService => return of_next(case, server, next),
+        "acknowledging" => wait(Goal::Check),
+        "known_ackers" | "semi_sync_active" if tasks::work(case).is_some() => wait(Goal::Check),
+        "semi_sync_enabled" if is_closed() && tasks::of_primary(case).goal().is_some() => {
+            wait(Goal::Check)
+        }
+        _ if !is_certain && found.as_ref().is_some_and(|it| it.is_awaited) => wait(Goal::Check),
+        _ if !is_certain && code.starts_with("known_") => {
+            "The managers repeat that check. If it fails again, remove the cause.".into()
+        }
+        _ if is_at_work(next, false) => now(Action::Wait(next.goal()?), AT_WORK),
+        // `conclave cluster harden` checks nothing in the other modes.
+        _ if definition.mode != Mode::Quorum => "Change this setting on SERVER.".into(),
+        _ => return None,
     })
 }
 
 /// A failover may wait for the end of a blocker, and the primary may stay away.
-fn is_at_work(next: &Next, problem: &Problem) -> bool {
+fn is_at_work(next: &Next, is_blocker: bool) -> bool {
     match next {
-        Next::Wait(Awaited::Attempt, _) => !matches!(problem, Problem::NotReady { .. }),
+        Next::Wait(Awaited::Attempt, _) => !is_blocker,
         Next::Wait(Awaited::Primary, _) | Next::Retry(_) => false,
         _ => next.goal().is_some(),
     }
