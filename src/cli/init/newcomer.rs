@@ -25,7 +25,7 @@ pub(in crate::cli) async fn admit(
         Failure::refused(format!(
             "cannot create the managers' account on {}: {why}\nYour SSH login to that host must work, and the command mysql must \
              work there for root, without options. Without SSH, create the account there with sql_log_bin = 0 and the statements of \
-             conclave grants --all. In quorum mode, create its replication account on the primary. Then leave out --create-account.",
+             conclave grants --all. In quorum mode, create its replication account on the primary. Then repeat the command, without --create-account if you have given it.",
             server.host
         ))
     };
