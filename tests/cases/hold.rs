@@ -5,6 +5,11 @@ use serde_json::Value;
 
 use super::stand::{self, SOON};
 
+fn held(cluster: &Value) -> Value {
+    let mut servers = cluster["servers"].as_array().into_iter().flatten();
+    servers.find(|it| it["name"] == "db3").cloned().unwrap_or_default()
+}
+
 /// `until` gives the `UNTIL` clause from the primary's transactions before the `DELETE`.
 fn keeps_its_rows(lab: &Lab, executed: &str, until: fn(&str) -> String, shown: &str) {
     let mut group = stand::group(lab, &[]);
@@ -25,7 +30,7 @@ fn keeps_its_rows(lab: &Lab, executed: &str, until: fn(&str) -> String, shown: &
     db3.start_mysqld().unwrap();
     let state = format!("applier held (UNTIL {shown})");
     let acknowledges = |it: &Value| {
-        let server = stand::member(it, "db3");
+        let server = held(it);
         server["state"] == *state && server["semi_sync"] == "replica"
     };
     let cluster = group.wait_cluster("the receiver alone to start", SOON, acknowledges).unwrap();
@@ -45,7 +50,7 @@ fn keeps_its_rows(lab: &Lab, executed: &str, until: fn(&str) -> String, shown: &
     assert_eq!(rows(), "2");
 
     db3.sql("START REPLICA SQL_THREAD").unwrap();
-    let has_ended = |it: &Value| stand::member(it, "db3")["state"] == "replicates";
+    let has_ended = |it: &Value| held(it)["state"] == "replicates";
     group.wait_cluster("the end of the hold", SOON, has_ended).unwrap();
     stand::wait("the DELETE", || rows() == "0");
 }
