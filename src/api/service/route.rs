@@ -70,9 +70,15 @@ impl<D: ManagerHandle> Service<D> {
                 ),
             })
         };
+        let first = self.handle.leader();
         let mut answer = self.ask_leader(asker, call).await;
-        // A question changes nothing, so it can go to the next leader.
-        if matches!((&answer, route), (Err(NoAnswer::Lost), Route::LeaderOrOwnProbes)) {
+        // A question changes nothing, so it can wait for the successor of a leader that was lost meanwhile.
+        let is_lost = match &answer {
+            Err(NoAnswer::Lost) => true,
+            Err(NoAnswer::NoLeader(_)) => first.is_some() && first != self.handle.leader(),
+            Ok(_) | Err(NoAnswer::Refused(_)) => false,
+        };
+        if is_lost && route == Route::LeaderOrOwnProbes {
             answer = self.ask_leader(asker, call).await;
         }
         match (answer, route) {
