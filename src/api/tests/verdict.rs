@@ -51,6 +51,7 @@ fn refusal_of_a_further_fault_is_shown_with_that_fault() {
     let mut seen = healthy();
     let votes = &mut seen.tally.as_mut().unwrap().ballots;
     votes.values_mut().next_back().unwrap().age = Micros(60_000_000);
+    seen.sights.insert(conclave_core::model::ManagerId(2), Default::default());
     let status = status(&Story::adopted().seen(seen));
     assert_eq!(status.clusters[0].ballots[2].answer, "silent");
     let text = print::glance(&status, Paint::Plain);

@@ -150,7 +150,9 @@ impl Observer {
             && ballot.nonce == question.nonce
             && is_newest;
         if counts {
-            watch.view.sights.insert(ballot.manager, ballot.sight.take().unwrap_or_default());
+            let (manager, sight) = (ballot.manager, ballot.sight.take());
+            watch.view.sights.remove(&manager);
+            watch.view.sights.extend(sight.map(|it| (manager, it)));
             watch.counted.insert(ballot.manager, (ballot, question.sent));
         }
         counts

@@ -92,6 +92,13 @@ fn loss_of_a_host_takes_its_manager_along() {
     let host = forecast::list(&view, &"app1".into()).remove(2);
     assert_eq!(host.refusals, [Refusal::NoMajority { left: 1, needed: 2, voters: 3 }]);
 
+    // A manager of an older release does not tell its host.
+    let mut view = calm();
+    silence(&mut view, 3);
+    assert_eq!(fails_over(&view), [true, false, false]);
+    sight_of(&mut view, 2).local.insert(name(2));
+    assert_eq!(fails_over(&view), [true, false, true]);
+
     // The manager that is down anyway costs no further vote.
     let mut view = calm();
     sight_of(&mut view, 3).local.insert(name(1));

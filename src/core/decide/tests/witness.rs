@@ -318,7 +318,9 @@ fn refusals(view: &View) -> Vec<&'static str> {
 fn slow_witness_has_its_lag_also_between_its_probes() {
     let mut view = with_witnesses(&admitted(), &[(1, holding(2, 5))]);
     seen(&mut view).observe(look(1, primary_facts(1, run(1, 9))), NOW);
-    seen(&mut view).witnesses.get_mut(&w(1)).unwrap().at = NOW.minus(Millis(500));
+    let probe = seen(&mut view).witnesses.get_mut(&w(1)).unwrap();
+    probe.at = NOW.minus(Millis(500));
+    probe.seen.as_mut().unwrap().copy.as_mut().unwrap().is_connected = true;
     let lag = |view: &View| rules::status::witness::list(view, &"app1".into())[0].lag;
     assert_eq!(lag(&view), Some(0), "the primary's probe is the newer one");
     let at = |position| LogPoint { file: "binlog.000001".into(), position };

@@ -1,7 +1,7 @@
 //! What would happen now if this or that broke, and what a failover would consist of. The same
 //! rules as for the real thing, asked in advance.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, rc::Rc};
 
 use serde::{Deserialize, Serialize};
 
@@ -122,16 +122,19 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
 
     let leader = BTreeSet::from([view.me]);
     let missed = sight::missed_by_next_leader(case, &leader);
-    let (to, mut refusals) = match (against.is_empty(), missed.is_empty()) {
+    let (outlook, mut refusals) = match (against.is_empty(), missed.is_empty()) {
         // What stands against the lesser fault is not said twice.
-        (false, _) => (None, against.clone()),
+        (false, _) => (usual.clone(), against.clone()),
         (true, true) => {
-            (field.best.clone(), gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None))
+            (usual.clone(), gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None))
         }
-        (true, false) => under_next_leader(process, missed),
+        (true, false) => {
+            let (left, refusals) = under_next_leader(process, missed);
+            (Prospect::of(case, &left, Fault::Process, has_risks), refusals)
+        }
     };
     refusals.extend(sight::no_majority(case, &leader).filter(|_| against.is_empty()));
-    let with_leader = Prospect { to, ..usual.clone() }.forecast(
+    let with_leader = outlook.forecast(
         "process_and_leader",
         format!("mysqld on {primary} and the leader die"),
         refusals,
@@ -158,10 +161,11 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         let mut lost = sight::missed_by_next_leader(case, &managers);
         let misses_replicas = !lost.is_empty();
         lost.extend(cluster.witnesses.keys().filter(is_beside));
-        let (to, found) = under_next_leader(host.unwrap_or(process), lost);
+        let (left, found) = under_next_leader(host.unwrap_or(process), lost);
         refusals = found;
         if misses_replicas {
-            outlook.to = to;
+            let next = Prospect::of(case, &left, Fault::Host, has_risks);
+            outlook = Prospect { reads_binlog: false, ..next };
         }
     }
     refusals.extend(sight::no_majority(case, &managers).filter(|_| !managers.is_empty()));
@@ -192,17 +196,17 @@ pub fn of_outage(forecasts: Vec<Forecast>, present: &[Refusal]) -> Vec<Forecast>
     forecasts.into_iter().map(same).collect()
 }
 
-/// The candidate and the refusals of a new leader that does not reach these servers and witnesses.
+/// The candidates and the refusals of a new leader that does not reach these servers and witnesses.
 fn under_next_leader(
     case: Case<'_>,
     lost: BTreeSet<&ServerName>,
-) -> (Option<ServerName>, Vec<Refusal>) {
+) -> (Rc<candidate::Field>, Vec<Refusal>) {
     let seen = after(case, lost);
     let left = Case { seen: &seen, ..case };
     let mut ranker = Ranker::new(left, Default::default());
-    let best = ranker.rank(&prospect::received(left)).best.clone();
+    let field = ranker.rank(&prospect::received(left));
     let refusals = gate::feasible_by(&mut ranker, Fault::ProcessAndLeader, None);
-    (best, refusals)
+    (field, refusals)
 }
 
 /// The observations as the next probes would leave them after the death of these servers and witnesses.

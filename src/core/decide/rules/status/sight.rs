@@ -97,14 +97,20 @@ pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
     out
 }
 
-/// The managers that are known to run on the host of this server.
+/// The managers on the host of this server. If none is known to run there, one that does not tell its host may.
 pub(super) fn managers_on(case: Case<'_>, server: &ServerName) -> BTreeSet<ManagerId> {
     let Case { view, seen, .. } = case;
     let is_there = |manager: &ManagerId| match *manager == view.me {
         true => own(seen, view.now).local.contains(server),
         false => seen.sights.get(manager).is_some_and(|it| it.local.contains(server)),
     };
-    view.voters.iter().copied().filter(is_there).collect()
+    let mut found: BTreeSet<ManagerId> = view.voters.iter().copied().filter(is_there).collect();
+    if found.is_empty() {
+        found.extend(
+            others(case).into_iter().map(|it| it.0).find(|it| !seen.sights.contains_key(it)),
+        );
+    }
+    found
 }
 
 /// The refusal if the managers that have voted lately could not decide without the `lost` ones.
