@@ -39,9 +39,8 @@ use crate::{
 const PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
-/// The first pause after a failed delivery. It doubles up to the second one.
-const RETRY: Duration = Duration::from_secs(5);
-const LONGEST_RETRY: Duration = Duration::from_secs(300);
+/// The pause after a failed delivery.
+const RETRY: Duration = Duration::from_secs(30);
 
 /// The inputs of the loop and its tasks.
 #[derive(Clone)]
@@ -181,15 +180,17 @@ impl Alerts {
         }
     }
 
-    /// Tries until the receiver has the alert, and then until the record is committed or rejected.
+    /// Sends the alert, and then commits its record. After a failure, a later round decides again, because the text may no
+    /// longer be true. Only the alert about a lost majority stays true until its successor ends this task.
     async fn deliver(self, to: Recipient, alert: Option<Alert>, record: Option<Command>) {
         if let Some(alert) = alert {
             let (cluster, code, receiver) = (&alert.cluster, alert.code, to.name());
-            let mut pause = RETRY;
             while let Err(why) = self.send(&to, &alert).await {
                 tracing::warn!(%cluster, "alert {code} has not reached {receiver}: {why}");
-                sleep(pause).await;
-                pause = LONGEST_RETRY.min(pause * 2);
+                sleep(RETRY).await;
+                if code != News::Isolated.code() {
+                    return;
+                }
             }
             tracing::info!(%cluster, "alert {code} has reached {receiver}");
         }
@@ -208,11 +209,14 @@ impl Alerts {
             Recipient::Hook(hook) => self.hooks.call_on_alert(hook, alert).await,
             Recipient::Webhook(destination) => {
                 let group = handle.group();
+                let has_majority = self.service.has_leader();
                 let order = handle.with_probes(&alert.cluster, |seen| {
-                    listing::for_alert(group.get(&alert.cluster)?, seen, destination)
+                    let cluster = group.get(&alert.cluster)?;
+                    listing::for_alert(cluster, seen, destination)
+                        .filter(|_| has_majority || listing::is_primary_evident(cluster, seen))
                 });
                 let order =
-                    order.ok_or("a webhook's message needs a primary, and none is known")?;
+                    order.ok_or("its message names the primary, and this manager cannot tell which server that is")?;
                 self.port.alert(&order, alert).await.map_err(|error| error.why)
             }
         }

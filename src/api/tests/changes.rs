@@ -129,6 +129,20 @@ fn stream_says_when_it_cannot_know_and_then_tells_what_it_has_missed() {
 }
 
 #[test]
+fn manager_without_a_majority_names_the_primary_only_if_no_other_server_can_be_one() {
+    use conclave_core::decide::rules::routing::listing::is_primary_evident;
+    let story = Story::adopted();
+    let is_evident_with = |db2| {
+        let mut seen = healthy();
+        seen.observations.extend(looks(vec![("db2", db2)]).observations);
+        is_primary_evident(&story.group.clusters[&app1()], &seen)
+    };
+    assert!(is_evident_with(Ok(replica(UUIDS[1], "198.51.100.11", to(5012)))));
+    assert!(!is_evident_with(Ok(primary(UUIDS[1], to(5012)))));
+    assert!(!is_evident_with(Err("timed out".into())));
+}
+
+#[test]
 fn alert_names_the_cluster_the_servers_and_the_reason() {
     let words = |news, story: &Story| {
         let status = status(&story.seen(outage(|_| {})));

@@ -96,6 +96,9 @@ fn each_change_is_told_once_although_managers_are_lost() {
 
     group.kill(&leader).unwrap();
     group.kill(&others[1]).unwrap();
+    stand::wait("the lost majority", || hooked().contains("protection.unknown"));
+    assert_eq!(webhook.alerts().len(), 6, "a server that is not seen may be the primary");
+    lab.host(&second).unwrap().start_mysqld().unwrap();
     assert_eq!(are_there(7)[6]["code"], "protection.unknown");
     for log in [&lines, &stream] {
         stand::wait("the stream to say that it cannot know", || {

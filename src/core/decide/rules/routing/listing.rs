@@ -100,6 +100,16 @@ pub fn for_alert(
     })
 }
 
+/// Whether a manager without a majority may still name the primary on its record. The others may have promoted any
+/// server that it does not see as read-only.
+pub fn is_primary_evident(cluster: &ClusterState, seen: &ClusterView) -> bool {
+    cluster.attempt.is_none()
+        && cluster.definition.servers.iter().all(|server| {
+            seen.answer_if_up(&server.name)
+                .is_some_and(|facts| facts.is_writable() == cluster.is_primary(&server.name))
+        })
+}
+
 /// The readers are the healthy replicas, or the primary if there is none. While the primary is down or changing, no
 /// replica can receive. A running applier is then enough, so that reads stay on the replicas.
 pub(crate) fn listing(
