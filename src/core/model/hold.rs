@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Applier, ServerFacts};
 
-/// A change of the channel within so many seconds was the purpose of the stop.
+/// A removal of the channel within so many seconds was the purpose of the stop.
 const PREPARATION_S: u64 = 5;
 
 /// A person has stopped the applier, or has limited it with `UNTIL`.
@@ -23,14 +23,14 @@ impl Hold {
         Self { until: facts.until().cloned(), since_s: facts.clock_s() }
     }
 
-    /// Whether the applier was started without `UNTIL`, or was stopped only for a change of its channel.
-    pub(crate) fn has_ended(&self, facts: &ServerFacts, has_own_source: bool) -> bool {
+    /// Whether the applier was started without `UNTIL`, or was stopped only for the removal of its channel.
+    pub(crate) fn has_ended(&self, facts: &ServerFacts) -> bool {
         let is_started = facts.replica.as_ref().is_some_and(|link| {
             link.applier == Applier::On
                 || link.applier.invites_skip() && facts.conditions.were_threads_switched
         });
         let was_preparation = self.until.is_none()
-            && !has_own_source
+            && facts.replica.is_none()
             && facts.clock_s().abs_diff(self.since_s) <= PREPARATION_S;
         facts.until().is_none() && (is_started || was_preparation)
     }

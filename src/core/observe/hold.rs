@@ -60,7 +60,7 @@ impl Holds {
         let found = match hold::of(state, seen, server) {
             known if member.uuid.as_ref() != Some(&after.uuid) => known.cloned(),
             _ if is_limited => Some(Hold::shown_by(after)),
-            Some(known) => Some(known.clone()).filter(|it| !it.has_ended(after, has_own_source)),
+            Some(known) => Some(known.clone()).filter(|it| !it.has_ended(after)),
             None => (is_stopped && is_by_hand).then(|| Hold::shown_by(after)),
         };
         let is_unrecorded = |it: &Hold| member.hold.as_ref().is_none_or(|of| of.until != it.until);

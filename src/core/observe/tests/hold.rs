@@ -57,3 +57,11 @@ fn removal_of_the_channel_ends_only_a_stop_that_has_prepared_it() {
     };
     assert!(!is_held_after(1) && is_held_after(60));
 }
+
+#[test]
+fn hold_outlasts_a_failover_that_follows_the_stop_at_once() {
+    let (mut manager, stopped) = (Manager::new(), [replica(Applier::Off, true)]);
+    assert!(found(&mut manager, &stopped).is_some());
+    manager.group.cluster_mut().primary_terms[0].primary = name(3);
+    assert!(found(&mut manager, &stopped).is_some());
+}

@@ -35,10 +35,7 @@ pub(crate) fn record(case: Case<'_>, server: &ServerName) -> Option<Command> {
     let Case { cluster, seen, .. } = case;
     let member = cluster.members.get(server)?;
     let facts = case.facts(server).filter(|it| member.uuid.as_ref() == Some(&it.uuid));
-    let lasts = |hold: &&Hold| {
-        !facts.is_some_and(|it| hold.has_ended(it, cluster.has_own_source(server, it)))
-    };
-    let hold = of(cluster, seen, server).filter(lasts);
+    let hold = of(cluster, seen, server).filter(|hold| !facts.is_some_and(|it| hold.has_ended(it)));
     (hold.map(|it| &it.until) != member.hold.as_ref().map(|it| &it.until)).then(|| {
         Command::NoteHold {
             cluster: cluster.definition.name.clone(),
