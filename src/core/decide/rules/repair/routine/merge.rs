@@ -42,11 +42,13 @@ pub fn merge(
     unseen.sort_by_key(|it| it.version);
 
     let (file, current) = (Tree::of(&written), Tree::of(&cluster.definition));
-    let mut base = current.clone();
+    // The operator may have copied some of the changes into the file. The earlier changes of such a key are not undone.
+    let (mut base, mut copied) = (current.clone(), Vec::new());
     for KeyChange { path, before, .. } in unseen.into_iter().rev() {
-        // If the operator has copied a new server into the file, its later changes are still compared key by key.
-        if !(before.is_null() && file.get(path).is_object() && is_server(path)) {
+        let has_new_server = before.is_null() && file.get(path).is_object() && is_server(path);
+        if !has_new_server && !copied.contains(&path) {
             base.put(path, before.clone());
+            copied.extend((file.get(path) == before).then_some(path));
         }
     }
     let (mut merged, mut kept) = (file.clone(), Vec::new());
@@ -240,6 +242,16 @@ mod tests {
             );
             assert_eq!(apply(&mut group, first_file(), 0), first_file());
         }
+    }
+
+    #[test]
+    fn file_with_a_copy_of_an_earlier_change_does_not_undo_a_later_one() {
+        const MOVE: Edit = |it| it.servers[1].host = "second".into();
+        let mut group = group();
+        command(&mut group, MOVE);
+        command(&mut group, |it| it.servers[1].host = "third".into());
+        let before = group.cluster().definition.clone();
+        assert_eq!(apply(&mut group, edited(first_file(), MOVE), 0), before);
     }
 
     #[test]
