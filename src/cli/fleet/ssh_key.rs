@@ -54,7 +54,6 @@ pub struct Args {
 struct Login {
     ssh: Ssh,
     name: String,
-    cluster: ClusterName,
 }
 
 /// The hosts with an SSH login, each with its cluster and its address as a server.
@@ -68,7 +67,7 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
     }
     let former = store(reach, Entries::new()).await.map_err(|it| unchanged(it.text()))?;
     let (mut logins, mut needs_ecdsa) = (Vec::new(), args.ecdsa);
-    for (at, (cluster, _, alias, target)) in targets.iter().enumerate() {
+    for (at, (_, _, alias, target)) in targets.iter().enumerate() {
         if targets[..at].iter().all(|it| it.3 != *target) {
             let (ssh, name) = Ssh::reaching(target, alias);
             needs_ecdsa |= ssh.refuses_ed25519(&name).map_err(|why| {
@@ -77,7 +76,7 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
                     ssh.as_root(&name)
                 ))
             })?;
-            logins.push(Login { ssh, name, cluster: cluster.clone() });
+            logins.push(Login { ssh, name });
         }
     }
     let files = key_files(reach, &args).await.map_err(|it| unchanged(it.text()))?;
@@ -95,11 +94,13 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
         return Ok(0);
     }
 
+    // The comment tells this group's lines from those of another group on the same host.
+    let group = stored::group_status(&reach.managers()?, "").await?.group.id;
     let (private, public) = new_key(needs_ecdsa).map_err(|why| unchanged(&why))?;
-    let line = |login: &Login| format!("{public} conclave-{}", login.cluster);
+    let line = format!("{public} conclave-{group}");
     let introduced = async {
         for login in &logins {
-            login.ssh.authorize_on(&login.name, &line(login), &former)?;
+            login.ssh.authorize_on(&login.name, &line, &former)?;
         }
         println!("The new key is in authorized_keys on {names}.");
         let stored = store(reach, [entry(&public, Some(private.clone()))].into()).await;
@@ -127,7 +128,7 @@ pub(in crate::cli) async fn run(reach: &Reach, args: Args) -> Done {
     }
     for login in &logins {
         let name = &login.name;
-        let printed = login.ssh.withdraw(name, &former, &line(login)).map_err(|why| {
+        let printed = login.ssh.withdraw(name, &former, &line).map_err(|why| {
             Failure::refused(format!(
                 "the managers use the new key, but the former key stays on {name}: {why}\nRun this command again."
             ))
@@ -183,10 +184,17 @@ async fn key_files(reach: &Reach, args: &Args) -> Result<Vec<(String, Vec<File>)
     let mut all = Vec::new();
     for manager in status.group.managers.into_iter().filter(|_| !args.keep_files) {
         match args.hosts.pack(reach, &manager.address) {
-            Ok(pack) => all.push((
-                manager.address,
-                pack.own_files().filter(|it| is_own_key(it)).cloned().collect(),
-            )),
+            Ok(pack) => {
+                let files = Vec::from_iter(pack.own_files().filter(|it| is_own_key(it)).cloned());
+                if has_hooks && files.is_empty() {
+                    return Err(Failure::refused(format!(
+                        "manager {} has no key file that Conclave has made, and a hook may log in with its present key. If one \
+                         does, give that key a line of your own in authorized_keys on each host. Then pass --keep-files.",
+                        manager.id
+                    )));
+                }
+                all.push((manager.address, files));
+            }
             Err(failure) if has_hooks => {
                 return Err(Failure::refused(format!(
                     "cannot read the key file of manager {}: {}\nIf no hook uses that file, pass --keep-files.",
