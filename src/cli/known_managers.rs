@@ -25,6 +25,9 @@ struct List {
     group: String,
     since: u64,
     managers: Vec<String>,
+    /// The configuration has other addresses than the managers advertise. Those may be out of reach, so nothing is learnt.
+    #[serde(default)]
+    is_fixed: bool,
 }
 
 /// The configured managers, and the places for a newer list.
@@ -78,17 +81,32 @@ impl KnownManagers {
         [members, rest].concat()
     }
 
-    /// Takes the list in a manager's greeting. A client that knows all managers under other addresses keeps its own.
-    pub fn note(&self, hello: &HelloReply) {
+    /// Notes a configured address at which a manager answers that advertises another one.
+    pub fn note_address(&self, address: &str, hello: &HelloReply) {
+        let has = |list: &[String]| list.iter().any(|it| it == address);
+        let is_alias = hello.is_listed && has(&self.configured) && !has(&hello.managers);
+        if is_alias && self.list().is_some_and(|it| !it.is_fixed) {
+            let managers = self.configured.clone();
+            self.store(List { group: String::new(), since: 0, managers, is_fixed: true });
+        }
+    }
+
+    /// Takes the list in the greeting of the manager at `address`.
+    pub fn note(&self, address: &str, hello: &HelloReply) {
         let HelloReply { group, managers, managers_since: since, .. } = hello;
         let is_newer = match self.list() {
-            Some(known) => known.group != *group || known.since < *since,
+            Some(known) => !known.is_fixed && (known.group != *group || known.since < *since),
             None => BTreeSet::from_iter(managers) != BTreeSet::from_iter(&self.configured),
         };
-        if !is_newer || hello.lacks_leader || !self.all().iter().any(|it| managers.contains(it)) {
-            return;
+        if is_newer && !hello.lacks_leader && managers.iter().any(|it| it == address) {
+            let (group, managers) = (group.clone(), managers.clone());
+            self.store(List { group, since: *since, managers, is_fixed: false });
         }
-        let list = List { group: group.clone(), since: *since, managers: managers.clone() };
+        self.note_address(address, hello);
+    }
+
+    fn store(&self, list: List) {
+        let managers = list.managers.clone();
         let text = serde_json::to_vec(&list).unwrap_or_default();
         HEARD.lock().unpoisoned().insert(self.name.clone(), list);
         let write = |folder: &&PathBuf| {
@@ -115,9 +133,20 @@ mod tests {
         names.split(' ').map(|it| format!("{it}:7300")).collect()
     }
 
+    /// The first of `names` answers at the address that it advertises.
+    fn greet(known: &KnownManagers, since: u64, names: &str) {
+        known.note(&hosts(names)[0], &hello(since, names));
+    }
+
     fn hello(since: u64, names: &str) -> HelloReply {
-        let (group, managers) = ("g".into(), hosts(names));
-        HelloReply { has_group: true, group, managers, managers_since: since, ..Default::default() }
+        HelloReply {
+            has_group: true,
+            is_listed: true,
+            group: "g".into(),
+            managers: hosts(names),
+            managers_since: since,
+            ..Default::default()
+        }
     }
 
     /// The only folder is below a file, so nobody can write there.
@@ -131,27 +160,33 @@ mod tests {
     fn newer_list_outlasts_the_process_and_an_older_one_is_ignored() {
         let root = tempfile::tempdir().unwrap();
         let known = known(root.path(), "m3 m2 m1");
-        known.note(&hello(1, "m1 m2 m3"));
+        greet(&known, 1, "m1 m2 m3");
         assert!(!root.path().join("state").exists(), "an unchanged list needs no file");
-        known.note(&hello(9, "m1 m2 m4"));
+        greet(&known, 9, "m1 m2 m4");
         HEARD.lock().unwrap().remove(&known.name);
         assert_eq!(known.members(), hosts("m2 m1 m4"));
         assert_eq!(known.all(), hosts("m2 m1 m4 m3"));
 
-        known.note(&hello(1, "m1 m2 m3"));
-        known.note(&HelloReply { lacks_leader: true, ..hello(12, "m1 m7 m8") });
+        greet(&known, 1, "m1 m2 m3");
+        known.note("m1:7300", &HelloReply { lacks_leader: true, ..hello(12, "m1 m7 m8") });
         assert_eq!(known.members(), hosts("m2 m1 m4"), "a removed manager has returned");
-        known.note(&hello(20, "m4 m5 m6"));
+        greet(&known, 20, "m4 m5 m6");
         assert_eq!(known.members(), hosts("m4 m5 m6"));
     }
 
     #[test]
     fn edited_configuration_wins_and_other_names_of_the_managers_stay() {
         let root = tempfile::tempdir().unwrap();
-        known(root.path(), "m1 m2 m3").note(&hello(9, "m1 m2 m4"));
+        greet(&known(root.path(), "m1 m2 m3"), 9, "m1 m2 m4");
         let edited = known(root.path(), "balancer");
         assert_eq!(edited.all(), hosts("balancer"));
-        edited.note(&hello(9, "m1 m2 m4"));
+        edited.note("balancer:7300", &hello(9, "m1 m2 m4"));
         assert_eq!(edited.all(), hosts("balancer"));
+
+        let mixed = known(root.path(), "m1 nat2 nat3");
+        greet(&mixed, 1, "m1 m2 m3");
+        mixed.note_address("nat2:7300", &hello(1, "m1 m2 m3"));
+        greet(&mixed, 9, "m1 m2 m4");
+        assert_eq!(mixed.members(), hosts("m1 nat2 nat3"));
     }
 }

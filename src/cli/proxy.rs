@@ -287,7 +287,7 @@ async fn check(settings: &Settings, calls: &Calls) -> Done {
         has_stopped: true,
         ..Default::default()
     };
-    calls.reach.managers()?.learn(0).await;
+    calls.reach.managers()?.learn().await;
     let members: Vec<usize> = (0..calls.count()).filter(|it| calls.line(*it).is_member).collect();
     for manager in members.iter().copied() {
         let answer = tokio::time::timeout(settings.wait, calls.ask(manager, &report, None)).await;

@@ -127,10 +127,9 @@ impl Reach {
         let reach = Self { state_dirs, ..self.clone() };
         let own = reach.clone();
         tokio::spawn(async move {
-            // A removed manager may answer too, so each round begins with another one.
-            for round in 0_usize.. {
+            loop {
                 if let Ok(managers) = own.managers() {
-                    managers.learn(round).await;
+                    managers.learn().await;
                 }
                 sleep(LEARNING).await;
             }
@@ -228,7 +227,7 @@ impl Managers {
         let began = Instant::now();
         let greeted = client::greet(address, self.tls.as_ref()).await;
         match &greeted {
-            Ok((_, hello)) => self.known.iter().for_each(|it| it.note(hello)),
+            Ok((_, hello)) => self.known.iter().for_each(|it| it.note(address, hello)),
             Err(_) if began.elapsed() >= POLL => {
                 _ = SILENT.lock().unpoisoned().insert(address.into())
             }
@@ -237,12 +236,23 @@ impl Managers {
         greeted
     }
 
-    /// Greets the managers in turn, until one answers that has a leader.
-    pub(super) async fn learn(&self, first: usize) {
-        let all = self.known.as_ref().map(KnownManagers::all).unwrap_or_default();
-        for address in all.iter().cycle().skip(first % all.len().max(1)).take(all.len()) {
-            if self.greet(address).await.is_ok_and(|(_, hello)| rank(&hello) == 0) {
-                return;
+    /// Greets the members until one has a leader, and then each other configured address. A list from there counts only if no
+    /// member has a leader, because a former group may have returned.
+    pub(super) async fn learn(&self) {
+        let Some(known) = &self.known else { return };
+        let mut is_led = false;
+        for address in known.members() {
+            is_led = self.greet(&address).await.is_ok_and(|(_, hello)| rank(&hello) == 0);
+            if is_led {
+                break;
+            }
+        }
+        let members = known.members();
+        for address in known.all().into_iter().skip(members.len()) {
+            match client::greet(&address, self.tls.as_ref()).await {
+                Ok((_, hello)) if is_led => known.note_address(&address, &hello),
+                Ok((_, hello)) => known.note(&address, &hello),
+                Err(_) => {}
             }
         }
     }

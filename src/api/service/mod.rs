@@ -148,6 +148,7 @@ impl<D: ManagerHandle> Service<D> {
             has_group: raft.group.is_some(),
             lacks_leader: raft.leader.is_none(),
             group: raft.group.map(|it| it.to_string()).unwrap_or_default(),
+            is_listed: raft.voters.contains_key(&raft.id),
             managers: raft.voters.into_values().map(|it| it.addr).collect(),
             managers_since: raft.members_since,
         }
