@@ -17,7 +17,7 @@ use crate::{
         fleet::{
             Hosts, address_of, check_authority,
             files::{Pack, Request},
-            host_of, moving,
+            host_of, moving, or_without_ssh,
         },
         members::{self, Member},
         reach::Reach,
@@ -86,7 +86,9 @@ impl Change {
         let port = lost.address.rsplit(':').next().unwrap_or_default();
         let address = address_of(request.host_after(host_of(&lost.address)), port);
         let found = id_at(&address).await;
-        if let Some(it) = voters().find(|it| Some(it.id) == found && request.host.is_some()) {
+        // After an interrupted change, the lost manager and its successor may both have a vote.
+        let is_other = |it: &&ManagerDocument| request.host.is_some() || it.address != address;
+        if let Some(it) = voters().filter(is_other).find(|it| Some(it.id) == found) {
             return refused(format!(
                 "{address} is manager {} already; choose another host, or run conclave group remove {}",
                 it.id, lost.id
@@ -116,7 +118,9 @@ impl Change {
         }
         check_authority(reach, certificates)?;
         let others = Vec::from_iter(managers.iter().filter(|it| **it != self.by.address).cloned());
-        let (_, pack) = hosts.any_pack(reach, &others)?;
+        let way =
+            "start an empty manager with an unused id on the new host, and repeat this command.";
+        let (_, pack) = hosts.any_pack(reach, &others).map_err(or_without_ssh(way))?;
         let request = Request::Restore { pack: pack.clone(), id: Some(self.by.id), is_dry: true };
         hosts.ask(&self.by.address, &request)?;
         Ok(Some(Files(pack, witness_port)))

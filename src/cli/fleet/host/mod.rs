@@ -21,7 +21,7 @@ use conclave_core::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{Hosts, authority_dir, new_server};
+use super::{Hosts, authority_dir, new_server, or_without_ssh};
 use crate::{
     api::{document::job::JobDocument, text::safe},
     cli::{
@@ -153,7 +153,11 @@ async fn admit(
         }
         let password = match new_server::local_password(reach, None, new).await? {
             Some(password) => password,
-            None => hosts.login(reach, managers, new)?.password.into(),
+            None => {
+                let way =
+                    "create the managers' account on the new server, and repeat this command.";
+                hosts.login(reach, managers, new).map_err(or_without_ssh(way))?.password.into()
+            }
         };
         init::admit(reach, new, &password, is_dry).await?;
     }

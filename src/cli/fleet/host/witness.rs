@@ -11,7 +11,7 @@ use crate::{
         fleet::{
             Hosts, address_of, check_authority,
             files::{File, Request},
-            host_of,
+            host_of, or_without_ssh,
         },
         init::witnesses,
         reach::Reach,
@@ -50,7 +50,8 @@ impl Start {
         if !self.has_manager {
             check_authority(reach, certificates)?;
         }
-        hosts.run(&self.host, "conclave version", "").map(drop)
+        let way = "start an empty witness on the new host, and repeat this command.";
+        hosts.run(&self.host, "conclave version", "").map(drop).map_err(or_without_ssh(way))
     }
 
     pub fn make(&self, reach: &Reach, hosts: &Hosts, certificates: &Path) -> Result<(), Failure> {

@@ -192,3 +192,19 @@ fn status_asks_for_no_command_while_the_routine_is_about_to_fill_the_successor()
         assert!(!remedy::of_problem(&view, &"app1".into(), &problem).has_command(), "{problem:?}");
     }
 }
+
+#[test]
+fn empty_server_with_the_identity_of_an_earlier_successor_is_refused() {
+    let mut group = group();
+    let first = plan(&without_db3(&group), 3, empty(), false).unwrap();
+    let mut kind = first.kind.clone();
+    substitute(&mut group, first);
+    group.cluster_mut().routine.as_deref_mut().unwrap().todo.clear();
+    let Kind::Replace { request, .. } = &mut kind else { unreachable!() };
+    request.addresses = ["10.0.0.4".to_owned()].into();
+    let view = view(&group, healthy().into_iter().take(2).chain([look(4, empty().facts)]));
+    let successors = [(name(4), (empty(), None))].into();
+    let found = routine::Findings { successors, ..Default::default() };
+    let refusals = routine::plan(&view, &"app1".into(), (&kind, ann()), &found).unwrap_err();
+    assert!(refusals.concat().contains("of the lost db4"), "{refusals:?}");
+}

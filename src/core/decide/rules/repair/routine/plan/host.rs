@@ -176,14 +176,17 @@ impl Planner<'_> {
                 it.is_shut_out || it.server.replication_account != old.replication_account
             });
         let locks = hardens && !is_renewed && !ackers::shares_account(case, lost);
-        if is_itself && is_placed {
-            cluster.routine.as_ref()?.error.as_ref()?;
+        let is_resumed = is_placed && cluster.routine.as_ref().is_some_and(|it| it.error.is_some());
+        if is_itself && is_placed && !new.facts.has_nothing_of(primary) {
+            if !is_resumed {
+                return None;
+            }
             if member::is_member(cluster, lost) {
                 let later = if locks { self.change_account(old, all_lost) } else { Vec::new() };
                 return Some(Part { change: Vec::new(), fill: self.catch_up(old), later });
             }
         }
-        if is_itself && !is_placed {
+        if is_itself && !is_resumed {
             self.refusals.push(match new.facts.has_nothing_of(primary) {
                 true => format!(
                     "the new server has the {} of the lost {lost}; give it one that no server of the cluster has had",
