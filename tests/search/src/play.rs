@@ -64,6 +64,7 @@ pub fn play(story: &Story, site: &mut dyn Site) -> Result<Outcome, String> {
         backed_up: BTreeSet::new(),
         dba: obedience::Dba::default(),
         silence: None,
+        sampled_at: 0,
         outcome: Outcome::default(),
     };
     let began = play.site.now();
@@ -135,6 +136,8 @@ struct Play<'a> {
     dba: obedience::Dba,
     /// It begins with the triggers.
     silence: Option<Silence>,
+    /// The time of the last sample of status.
+    sampled_at: u64,
     outcome: Outcome,
 }
 
@@ -258,16 +261,17 @@ impl Play<'_> {
         self.silence.iter_mut().for_each(|it| it.attend(now));
     }
 
-    /// Lets a moment pass, and takes a sample of status.
+    /// Takes a sample of status unless this moment has one, and lets a moment pass.
     fn glance(&mut self, millis: u64) {
-        self.site.pass(millis);
-        if self.silence.is_some() {
+        if self.silence.is_some() && self.sampled_at != self.site.now() {
             self.status();
         }
+        self.site.pass(millis);
     }
 
     fn status(&mut self) -> Status {
         let (status, now) = (self.site.status().unwrap_or_default(), self.site.now());
+        self.sampled_at = now;
         if let Some(Err(how)) = self.silence.as_mut().map(|it| it.see(&status, now)) {
             self.broken(Statement::NoCommand, how);
         }

@@ -93,7 +93,7 @@ codes! {
         sentence: format!("primary {primary} has restarted and is still read-only"),
         cause: "mysqld crashed or was restarted, and it started read-only as configured.",
         remedy: now(Wait(Goal::Open), "The managers make SERVER writable or fail over, as primary_restarted in [policy] says.")
-            .or(Look("explain CLUSTER"), "If neither happens, run {}."),
+            .or(Repair, "If neither happens, remove the reasons that block a failover."),
         examples: [Self::PrimaryRestarted { primary: "db1".into() }],
         is_critical: true,
     }

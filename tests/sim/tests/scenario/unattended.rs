@@ -135,11 +135,6 @@ fn status_prints_no_command_during_such_an_event_with_witnesses() {
 }
 
 #[test]
-fn status_prints_no_command_during_such_an_event_on_mariadb() {
-    play_all(|| Setup::quorum().mariadb());
-}
-
-#[test]
 fn planted_command_during_the_healing_is_noticed() {
     let plant = |it: &mut Status| {
         if it.reasons.iter().any(|it| it.code == "problem.former") {

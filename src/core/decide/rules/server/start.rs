@@ -1,7 +1,7 @@
 //! Says whether the mysqld of a server that does not answer is starting, and why it does not start, in its own words.
 
 use super::{
-    hosts, member,
+    member,
     next::{Awaited, Cause, Next},
     reach,
 };
@@ -32,7 +32,7 @@ pub(crate) fn life(case: Case<'_>, server: &ServerName, since: Option<&Mono>) ->
 /// What happens to a mysqld that the managers do not start. Its host may start it, so only the host's word calls for an operator.
 pub(crate) fn by_host(case: Case<'_>, server: &ServerName, cause: Cause) -> Next {
     let has_ssh = case.cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
-    if !has_ssh || hosts::is_silent(case, server) {
+    if !has_ssh || matches!(case.seen.logins.get(server), Some(Err(_))) {
         return Next::NeedsOperator(cause);
     }
     match life(case, server, None) {

@@ -141,7 +141,8 @@ fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Opti
         let server = problem.server().filter(|_| consequence::rank(problem).is_some())?;
         cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
         let advice = remedy::of_problem(case.view, &cluster.definition.name, problem);
-        let is_healing = advice.actions().any(|it| matches!(it, Action::Wait(_)));
+        let is_healing = advice.actions().any(|it| matches!(it, Action::Wait(_)))
+            && !matches!(tasks::of_server(case, server), Next::NeedsOperator(_));
         Some((*problem, server, advice, is_healing))
     });
     let (problem, server, advice, is_healing) = of_absent.min_by_key(|it| it.3)?;

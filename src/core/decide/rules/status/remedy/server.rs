@@ -172,9 +172,12 @@ pub(super) fn of_request(
     problem: Option<&Problem>,
 ) -> Option<Advice> {
     let is_down = case.facts(server).is_none();
-    if hosts::is_silent(case, server)
-        || is_down && !case.cluster.definition.server(server).is_some_and(member::can_start)
-    {
+    // A start by hand may cost a copy.
+    if hosts::is_silent(case, server) {
+        let back = now(Action::BringHostBack, "Bring the host of SERVER back.");
+        return Some(back.and(Action::Wait(Goal::Check), "Status then names the next step."));
+    }
+    if is_down && !case.cluster.definition.server(server).is_some_and(member::can_start) {
         return of_cause(case, server, Cause::Down);
     }
     let mut discards = [Discard::Nothing, Discard::Proved, Discard::All].into_iter();
