@@ -213,6 +213,14 @@ fn server_without_ssh_is_overwritten_only_once_the_present_leader_has_its_transa
     assert!(!is_saved_next(&view) && plan.refusals.is_empty() && plan.rebuilds(), "{plan:?}");
     assert!(asked(&view, Discard::Proved).refusals[0].contains("would overwrite"));
 
+    // The leader has changed between the request and the rebuild.
+    let mut view = without_ssh(copy(leader + 1), "OFF", returned());
+    let mut group = quarantined(0);
+    *group.cluster_mut() = (**view.group.clusters.values().next().unwrap()).clone();
+    assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
+    view.group = group.state.into();
+    assert!(is_saved_next(&view));
+
     // The copy of a former leader must do if no new one can be made.
     let purged = ServerFacts { purged: run(7, 1), ..returned() };
     let view = without_ssh(copy(leader + 1), "OFF", purged);

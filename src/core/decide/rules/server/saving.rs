@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     decide::case::Case,
-    model::{GtidSet, Saved, ServerName},
+    model::{GtidSet, Saved, ServerName, StepKind},
 };
 
 /// The state of the copy that must exist before a rebuild discards the transactions.
@@ -34,12 +34,16 @@ pub(crate) fn of(
     let has_ssh = cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
     let fresh = if has_ssh { Saving::Due } else { by_leader(case, server, errant) };
     let Some(saved) = saved else { return fresh };
-    // A former leader may have lost its disk since. The server still has the transactions until its rebuild is requested.
+    // A former leader may have lost its disk since. The server still has the transactions until its rebuild begins.
     let is_elsewhere = view.term.is_some() && saved.place().0.is_some_and(|it| it != view.me);
-    let is_requested = cluster.members.get(server).is_some_and(|it| it.rejoin.is_some());
+    let is_rebuilt = cluster.members.get(server).is_some_and(|it| it.way_back.is_copying)
+        || cluster
+            .repairs
+            .get(server)
+            .is_some_and(|it| matches!(it.goal, StepKind::Rebuild { .. }));
     let is_readable = case.facts(server).is_some_and(|it| errant.is_subset(&it.executed));
     match fresh {
-        Saving::Due if is_elsewhere && is_readable && !is_requested => Saving::Due,
+        Saving::Due if is_elsewhere && is_readable && !is_rebuilt => Saving::Due,
         _ => Saving::Done,
     }
 }
