@@ -123,6 +123,12 @@ struct Backup {
 }
 
 impl Backup {
+    /// A failure of SSH must not cost the files of the other managers. An operator may give those up if the CA's key stays.
+    fn may_replace(&self, former: &Self, is_chosen: bool) -> bool {
+        let has_all = self.managers.len() >= former.managers.len();
+        if self.has_ca_key() { has_all || is_chosen } else { has_all && !former.has_ca_key() }
+    }
+
     fn has_ca_key(&self) -> bool {
         self.authority.iter().any(|it| it.path.ends_with("ca.key"))
     }
@@ -161,14 +167,16 @@ pub(in crate::cli) async fn back_up(reach: &Reach, args: BackupArgs) -> Done {
             dir.display()
         );
     }
+    if backup.config.is_some()
+        && let Ok(former) = read(&args.file)
+        && !backup.may_replace(&former, args.no_ssh)
+    {
+        return Err(Failure::refused(format!(
+            "{} has keys that this backup lacks, so it was not replaced; name another file",
+            args.file.display()
+        )));
+    }
     if !backup.has_ca_key() && backup.managers.len() < export.managers.len() {
-        let has_more = |it: Backup| it.has_ca_key() || it.managers.len() > backup.managers.len();
-        if read(&args.file).is_ok_and(has_more) {
-            return Err(Failure::refused(format!(
-                "{} has keys that this backup lacks, so it was not replaced; name another file",
-                args.file.display()
-            )));
-        }
         println!(
             "note: keep the CA's folder or the other managers' certificates elsewhere, because a restore needs them"
         );
@@ -358,6 +366,7 @@ pub(in crate::cli) async fn restore(reach: &Reach, mut args: RestoreArgs) -> Don
                 let (has_witness, all) = (pack.has_witness, addresses(&export));
                 moving::moved(pack, (member, &all), config, &certificates).map(|mut pack| {
                     pack.has_witness = has_witness;
+                    moving::drop_host_files(&mut pack, config);
                     pack
                 })
             }
@@ -486,6 +495,18 @@ mod tests {
         opens_whole("a6fe361", 20);
         opens_whole("3d66bb3", 21);
         opens_whole("4472b27a", 22);
+    }
+
+    #[test]
+    fn backup_of_one_manager_replaces_a_whole_one_only_on_request_and_with_the_key_of_the_ca() {
+        let open = || read(&golden::path("released/4472b27a/group.backup")).unwrap();
+        let (whole, mut one) = (open(), open());
+        one.managers.pop_last();
+        one.managers.pop_last();
+        assert!(!one.may_replace(&whole, false) && one.may_replace(&whole, true));
+        assert!(one.may_replace(&one, false));
+        one.authority.clear();
+        assert!(!one.may_replace(&whole, true) && one.may_replace(&one, false));
     }
 
     fn opens_whole(commit: &str, format: u32) {

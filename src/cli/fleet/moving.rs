@@ -61,12 +61,7 @@ pub(super) fn of_its_own(
     (member, witness_port): (&Member, Option<u16>),
     config: &Path,
 ) -> Result<Pack, String> {
-    let of_host = [guard::ENV, "proxy", "beacon"].map(|it| config.with_file_name(it));
-    pack.files.retain(|file| {
-        let name = file.path.file_name().unwrap_or_default().to_string_lossy();
-        !of_host.iter().any(|it| file.path.starts_with(it))
-            && !name.starts_with(known_managers::PREFIX)
-    });
+    drop_host_files(&mut pack, config);
     let mut paths = toml::Table::new();
     if let Some([ca, cert, key]) = pack.identities.first().cloned() {
         paths.insert("ca".into(), ca.display().to_string().into());
@@ -93,6 +88,16 @@ pub(super) fn of_its_own(
         table.insert("listen".into(), address_of(any, port).into());
     })?;
     Ok(pack)
+}
+
+/// Removes the files of the guard, the proxies and the beacons of the host that the files came from.
+pub(super) fn drop_host_files(pack: &mut Pack, config: &Path) {
+    let of_host = [guard::ENV, "proxy", "beacon"].map(|it| config.with_file_name(it));
+    pack.files.retain(|file| {
+        let name = file.path.file_name().unwrap_or_default().to_string_lossy();
+        !of_host.iter().any(|it| file.path.starts_with(it))
+            && !name.starts_with(known_managers::PREFIX)
+    });
 }
 
 /// The same files, with a command line that asks these managers.

@@ -5,8 +5,11 @@
 
 use std::{
     fs,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
+
+use nix::unistd::{Uid, User};
 
 use super::super::{
     files::{self, Pack},
@@ -24,9 +27,15 @@ pub(super) struct Own {
     pub pack: Pack,
 }
 
-/// The configuration files of the managers that run on this host.
+/// The configuration files of the managers that run as this user, or as the user of the package. Any other user could have
+/// root's backup read files of their choice.
 fn running() -> Vec<PathBuf> {
+    let packaged = User::from_name("conclave").ok().flatten().map(|it| it.uid);
     let of_entry = |entry: fs::DirEntry| {
+        let owner = Uid::from_raw(entry.metadata().ok()?.uid());
+        if owner != Uid::current() && Some(owner) != packaged {
+            return None;
+        }
         let line = fs::read_to_string(entry.path().join("cmdline")).ok()?;
         match line.split('\0').collect::<Vec<_>>()[..] {
             [_, "manager", "--config", file, ..] => Some(PathBuf::from(file)),
