@@ -49,7 +49,7 @@ protect() {
     within 120 form_group
     # The managers cannot read my.cnf and compose.yaml, which make these three premises true.
     conclave set app1 'assume=["read_only_boot", "skip_replica_start", "kill_signal"]' 'administrators=["root"]'
-    conclave cluster harden app1 --apply --yes
+    within 120 conclave cluster harden app1 --apply --yes
     within 120 conclave status
     conclave status
     touch /var/lib/conclave/protected

@@ -57,9 +57,11 @@ serve() { exec podman system service --time=0 "unix://$home/socket"; }
 
 isolate() {
     configure private
+    # The engine's name server answers nothing while it waits for this machine's, which it cannot reach from here.
     # shellcheck disable=SC2016
     exec unshare --net --pid --mount-proc --fork --kill-child \
-        catatonit -- bash -c 'ip link set lo up && mount -t tmpfs run /run && exec bash "$0" "$1" serve' "$0" "$home"
+        catatonit -- bash -ec 'ip link set lo up; mount --bind /dev/null /etc/resolv.conf; mount -t tmpfs run /run
+        exec bash "$0" "$1" serve' "$0" "$home"
 }
 
 "${@:2}"
