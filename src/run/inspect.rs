@@ -288,6 +288,9 @@ impl Inspector<'_> {
         let (had_failed, has_login) = self.live.with_probes(name, |seen| {
             (seen.failed_starts.contains_key(server), seen.logins.get(server) == Some(&Ok(())))
         });
+        if !has_login {
+            self.live.with(name, |seen| _ = seen.lives.remove(server));
+        }
         let is_due = is_leader
             && has_login
             && cluster.attempt.is_none()

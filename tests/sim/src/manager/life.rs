@@ -34,7 +34,9 @@ impl World {
         let is_calm = self.known_to(id).is_some_and(|it| it.attempt.is_none());
         let (name, server) = (self.cluster.clone(), self.names[ix].clone());
         let (manager, now) = self.manager(id);
-        if is_calm
+        if matches!(manager.seen(&name).logins.get(&server), Some(Err(_))) {
+            manager.seen(&name).lives.remove(&server);
+        } else if is_calm
             && manager.view.term.is_some()
             && manager.seen(&name).answer_if_up(&server).is_none()
         {

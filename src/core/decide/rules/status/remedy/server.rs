@@ -219,8 +219,10 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
             }
         };
         // The gate takes a few seconds to accept this reason for a failover.
-        let failover =
-            gate::is_deserted(case, gate::DESERTED).then(|| super::refusal::failover(case, None));
+        // The ackers of a primary that has just started are about to connect.
+        let is_due = gate::is_deserted(case, gate::DESERTED)
+            && !case.facts(primary).is_some_and(gate::has_just_started);
+        let failover = is_due.then(|| super::refusal::failover(case, None));
         let failover = failover.flatten().filter(|it| !it.accepts_loss);
         return Some(match failover {
             Some(it) => {
