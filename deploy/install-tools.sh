@@ -35,7 +35,7 @@ case $purpose in
 esac
 [[ $purpose != --package && $purpose != --all-tests ]] || needs+=(apt-ftparchive:apt-utils gpg:gpg gpg-agent:gpg-agent rpmsign:rpm createrepo_c:createrepo-c)
 [ "$purpose" != --all-tests ] || needs+=(debootstrap:debootstrap ansible-playbook:ansible-core lintian:lintian dnf:dnf skopeo:skopeo fence_ipmilan:fence-agents ipmitool:ipmitool ipmi_sim:openipmi ocf-tester:resource-agents pt-table-sync:percona-toolkit)
-[ "$purpose" != --all-tests ] || needs+=(podman:podman podman:netavark podman:aardvark-dns runc:runc catatonit:catatonit iptables:iptables)
+[ "$purpose" != --all-tests ] || needs+=(podman:podman podman:netavark podman:aardvark-dns runc:runc catatonit:catatonit iptables:iptables dnsmasq:dnsmasq-base)
 export PATH="$PATH:/usr/sbin:/sbin:${CARGO_HOME:-${HOME:-/root}/.cargo}/bin"
 
 # Debian 12 has no packages of these tools. They do little work, so they are built without optimisation.

@@ -44,13 +44,16 @@ within() {
 
 form_group() { [ -e /etc/conclave/witness.toml ] && conclave join "$bundle" && conclave cluster show app1; }
 
+is_protected() { [[ $(conclave status) == "app1 is protected"* ]]; }
+
 protect() {
     [ ! -e /var/lib/conclave/protected ] || exit 0
     within 120 form_group
-    # The managers cannot read my.cnf and compose.yaml, which make these three premises true.
-    conclave set app1 'assume=["read_only_boot", "skip_replica_start", "kill_signal"]' 'administrators=["root"]'
+    # The managers cannot read my.cnf and compose.yaml, which make these premises true.
+    conclave set app1 'assume=["read_only_boot", "skip_replica_start", "kill_signal", "proved_routes", "client_route"]' \
+        'administrators=["root"]'
     within 120 conclave cluster harden app1 --apply --yes
-    within 120 conclave status
+    within 120 is_protected
     conclave status
     touch /var/lib/conclave/protected
 }

@@ -57,11 +57,18 @@ serve() { exec podman system service --time=0 "unix://$home/socket"; }
 
 isolate() {
     configure private
-    # The engine's name server answers nothing while it waits for this machine's, which it cannot reach from here.
-    # shellcheck disable=SC2016
-    exec unshare --net --pid --mount-proc --fork --kill-child \
-        catatonit -- bash -ec 'ip link set lo up; mount --bind /dev/null /etc/resolv.conf; mount -t tmpfs run /run
-        exec bash "$0" "$1" serve' "$0" "$home"
+    exec unshare --net --pid --mount-proc --fork --kill-child catatonit -- "$0" "$home" inside
+}
+
+# The engine's name server forwards the name of a stopped container, and answers nothing else until that is refused.
+inside() {
+    ip link set lo up
+    ip address add 10.77.9.53/32 dev lo
+    mount -t tmpfs run /run
+    echo nameserver 10.77.9.53 >"$home/resolv.conf"
+    mount --bind "$home/resolv.conf" /etc/resolv.conf
+    dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --address=/#/ --listen-address=10.77.9.53 --bind-interfaces
+    serve
 }
 
 "${@:2}"

@@ -58,7 +58,7 @@ fn addresses(engine: &Engine) -> BTreeSet<String> {
 fn assert_private(engine: &Engine) {
     let listeners = succeeds(&mut engine.on_host("ss --listening --tcp --numeric --no-header"));
     let listeners = listeners.lines().map(|it| it.split_whitespace().nth(3).unwrap());
-    // The engine's own name server listens on the containers' network.
+    // The name servers listen on the containers' networks.
     let ports: BTreeSet<&str> = listeners.filter(|it| !it.ends_with(":53")).collect();
     let expected = ["127.0.0.1:13306", "127.0.0.1:7380", "127.0.0.1:7381", "127.0.0.1:7382"];
     assert_eq!(ports, expected.into());

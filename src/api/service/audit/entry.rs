@@ -228,7 +228,7 @@ fn without_secrets(line: &str) -> String {
 fn of_routine(kind: &Kind) -> String {
     match kind {
         Kind::Harden { gtids: false } => "all servers".into(),
-        Kind::Harden { gtids: true } => "all servers, with the switch to GTIDs".into(),
+        Kind::Harden { gtids: true } => "all servers, with GTIDs".into(),
         Kind::Prepare => "the files on all hosts".into(),
         Kind::Gtids => "the switch to GTIDs".into(),
         Kind::Account { account } => format!("replication account {account}"),
