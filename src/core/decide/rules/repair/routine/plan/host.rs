@@ -15,7 +15,7 @@ use crate::{
         server::{ackers, member, traits, witness},
     },
     model::{
-        Discard, GtidSet, ServerDefinition, ServerName, Setting, StepKind, WitnessDefinition,
+        Boot, Discard, GtidSet, ServerDefinition, ServerName, Setting, StepKind, WitnessDefinition,
         identity,
         replacement::{Replacement, Successor},
         routine::{Entry, Item},
@@ -189,8 +189,9 @@ impl Planner<'_> {
         if is_itself && !is_resumed {
             self.refusals.push(match new.facts.has_nothing_of(primary) {
                 true => format!(
-                    "the new server has the {} of the lost {lost}; give it one that no server of the cluster has had",
-                    identity::as_variable(&new.facts.uuid)
+                    "the new server has the {} of the lost {lost}; give it one that no server of the cluster has had. If you have accepted this server already, run `conclave rejoin {} {lost} --discard-all`",
+                    identity::as_variable(&new.facts.uuid),
+                    self.name
                 ),
                 false => format!("{lost} answers with its own data, so its host is not lost"),
             });
@@ -289,8 +290,12 @@ impl Planner<'_> {
             }
             _ => rejoin::only_copy(case, lost),
         };
-        let is_closed =
-            cluster.definition.mode.counts_acks() && !traits::may_boot_writable(case, lost);
+        // Under the same address, the probes describe the new server.
+        let boots_open = match case.facts(lost) {
+            Some(_) => member.traits.boot == Boot::Open,
+            None => traits::may_boot_writable(case, lost),
+        };
+        let is_closed = cluster.definition.mode.counts_acks() && !boots_open;
         let may_write = failover.is_some_and(|it| !it.is_fenced(lost)) && !is_closed;
         only_copy
             .map(|why| format!("{lost} may hold the only copy of acknowledged writes: {why}"))
