@@ -10,8 +10,21 @@ use super::{
 
 const REPLACE: &str = "conclave host replace db2 --with db4";
 
-fn set_links(host: &Host, state: &str) {
-    on(host, &format!("for link in eth0 eth1; do ip link set $link {state}; done"));
+const CUT: &str = "table inet cut {
+    chain arriving {
+        type filter hook input priority 0
+        iifname != \"lo\" drop
+    }
+    chain leaving {
+        type filter hook output priority 0
+        oifname != \"lo\" drop
+    }
+}
+";
+
+fn filter(host: &Host, rules: &str) {
+    let output = host.run("nft", &["-f", "-"], rules.as_bytes()).unwrap();
+    assert!(output.status.success(), "{output:?}");
 }
 
 fn refusal(host: &Host, command: &str) -> String {
@@ -51,7 +64,7 @@ fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
     assert!(refusal(db1, REPLACE).contains("is not lost"));
 
     // The host keeps running, so that it can return.
-    set_links(db2, "down");
+    filter(db2, CUT);
     let dry_run = format!("{REPLACE} --dry-run");
     stand::wait("the managers to miss db2", || try_on(db1, &dry_run).status.success());
     let plan = site.manual(&dry_run);
@@ -86,7 +99,7 @@ fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
     let said = on(db1, "conclave cluster apply conclave-app1/app1.toml --dry-run");
     assert!(said.contains(" 0 difference(s)"), "{said}");
 
-    set_links(db2, "up");
+    filter(db2, "delete table inet cut\n");
     on(db2, "systemctl restart conclave conclave-witness; mysql -e 'STOP REPLICA; START REPLICA'");
     let error = "SELECT last_error_message FROM performance_schema.replication_connection_status";
     stand::wait("the primary to refuse db2", || value(db2, error).contains("locked"));
