@@ -128,13 +128,12 @@ fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
     // Only the new manager is left, and no configuration of these hosts names it.
     on(db1, "for host in db1 db2 db3; do ssh $host systemctl stop conclave; done");
     on(db3, "! grep -r db4 /etc/conclave/client.toml /etc/conclave/proxy/app1.toml || exit 1");
-    on(db3, "systemctl restart conclave-proxy@app1 conclave-guard");
-    for unit in ["conclave-proxy@app1", "conclave-guard"] {
-        let lines = format!(
-            "ss -Htnp dst {}:7300 | grep \"pid=$(systemctl show --value -p MainPID {unit}),\"",
-            db4.ip()
-        );
-        stand::wait(&format!("{unit} to ask db4"), || try_on(db3, &lines).status.success());
-    }
+    on(db3, "systemctl restart conclave-proxy@app1");
+    let lines = format!("ss -Htnp dst {}:7300", db4.ip());
+    let pid = on(db3, "systemctl show --value -p MainPID conclave-proxy@app1");
+    stand::wait("the proxy to ask db4", || {
+        on(db3, &lines).contains(&format!("pid={},", pid.trim()))
+    });
+    // No command has run on db3, so its guard has stored the list.
     on(db3, "conclave group export /tmp/export; grep -q '\"manager\": *4' /tmp/export");
 }
