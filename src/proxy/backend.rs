@@ -111,7 +111,9 @@ pub(crate) async fn dial(server: &Listed, wait: Duration) -> Result<TcpStream, F
             Ok(Ok(found)) => found.collect(),
             Ok(Err(_)) | Err(_) => known.unwrap_or_default(),
         };
-    lock(&ADDRESSES).insert(key, addresses.clone());
+    if !addresses.is_empty() {
+        lock(&ADDRESSES).insert(key, addresses.clone());
+    }
     let mut failure = io::Error::other("its name cannot be resolved");
     for address in addresses {
         let stream = timeout(CONNECT, TcpStream::connect(address))
@@ -487,5 +489,18 @@ impl Exchange<'_> {
             [1, key @ ..] => passwords::encrypt(self.password()?, self.challenge(), key)?,
             _ => return Err(Fault::Malformed),
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Known addresses shorten the wait for the name server, so a slow one would never be heard again.
+    #[tokio::test]
+    async fn name_without_an_address_does_not_count_as_known() {
+        let server = Listed { name: "db1".into(), host: "no\0name".into(), port: 1 };
+        assert!(dial(&server, CONNECT).await.is_err());
+        assert!(!lock(&ADDRESSES).contains_key("no\0name:1"));
     }
 }
