@@ -1,13 +1,18 @@
 # A trial on one machine: three MySQL servers, three managers with their web page, and a proxy. See docs/operating/containers.md.
 name: conclave
 
+# An engine can lose a query while a container starts or stops. The resolver would then wait for 5 s.
+x-dns: &dns ["timeout:1"]
+
 x-mysql: &mysql
   image: conclave-trial-mysql
   pull_policy: never
+  dns_opt: *dns
 
 x-conclave: &conclave
   image: conclave-trial
   pull_policy: never
+  dns_opt: *dns
 
 x-server: &server
   <<: *mysql
