@@ -1,6 +1,6 @@
 //! Mail, a webhook, a hook and both streams of changes follow a bad night, without Prometheus.
 
-use std::fs;
+use std::{fs, net::TcpListener};
 
 use conclave_lab::{
     Manner, Smtp,
@@ -15,7 +15,9 @@ fn each_change_is_told_once_although_managers_are_lost() {
     let mut group = with_http(stand::group(&lab, &["last_failover_minutes = 0"]));
     let (client, tls) = (lab.host("client").unwrap(), group.dir().join("tls"));
     let keys = (&*tls.join("m1.pem"), &*tls.join("m1.key"));
-    let mails = Smtp::serve(client.listen(2525).unwrap(), keys, Manner::Takes);
+    let address = (client.ip(), 2525);
+    let listener = client.within(move || TcpListener::bind(address)).unwrap().unwrap();
+    let mails = Smtp::serve(listener, keys, Manner::Takes);
     let webhook = Webhook::start(&lab).unwrap();
     group.set_publisher_secrets(&secrets(&[&webhook], SECRET)).unwrap();
     let told = hooks::script(&group, "chat", "echo $CONCLAVE_CODE >>$TOLD");
