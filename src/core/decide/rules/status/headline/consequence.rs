@@ -47,6 +47,10 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
         return true;
     }
     if case.cluster.is_primary(server) {
+        // Hanging commits keep their connections.
+        if matches!(problem, Problem::ManagerCutOff { why, .. } if why.contains("error 1040")) {
+            return has(|it| matches!(it, Problem::LastAckerLost { .. }));
+        }
         if let Problem::ServerUnreachable { .. } = problem {
             return has(|it| {
                 matches!(it, Problem::LastAckerLost { .. } | Problem::PrimaryRefuses { .. })
