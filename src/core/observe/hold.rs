@@ -4,10 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    decide::{
-        ClusterView,
-        rules::server::hold,
-    },
+    decide::{ClusterView, rules::server::hold},
     model::{Applier, Hold, Observation, Outcome, ServerFacts, ServerName, StepKind, Task},
     state::{ClusterState, Member, Standing},
 };

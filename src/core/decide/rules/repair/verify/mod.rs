@@ -97,8 +97,7 @@ fn absence(case: Case<'_>, server: &ServerName) -> Option<Absence> {
     // A binlog position of the primary means nothing behind a relay.
     let is_lost =
         facts.has_no_gtids() && !chain::relays_in_use(cluster, case.seen, server).is_empty();
-    (!runs || is_lost || !cluster.has_own_source(server, facts))
-        .then_some(Absence::NotReplicating)
+    (!runs || is_lost || !cluster.has_own_source(server, facts)).then_some(Absence::NotReplicating)
 }
 
 /// Whether a pass could read the replica now.

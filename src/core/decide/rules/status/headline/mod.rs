@@ -244,5 +244,9 @@ fn unprotected(case: Case<'_>, findings: Assessment<'_>) -> Option<Headline> {
     let primary = cluster.primary()?;
     let next = tasks::aftercare::of_interval(case);
     let advice = remedy::of_next(case, primary, &next)?;
-    Some(commanded(Situation::Interval, interval.sentence(), advice.on(next.goal().map(|_| primary))))
+    Some(commanded(
+        Situation::Interval,
+        interval.sentence(),
+        advice.on(next.goal().map(|_| primary)),
+    ))
 }
