@@ -148,7 +148,9 @@ fn leader_saves_the_tail_of_a_former_primary_and_the_printed_command_takes_it_ba
 
 #[test]
 fn replica_is_rebuilt_refilled_and_added_and_the_other_routines_work_or_name_their_way() {
-    let lab = stand::prepared_lab();
+    // Only the performance schema shows a clone.
+    let spec = LabSpec { performance_schema: true, ..LabSpec::default() };
+    let lab = Lab::up_replicated(spec).unwrap();
     let (group, db3) = (group(&lab, "quorum"), lab.host("db3").unwrap());
     let write = |id| {
         let sql = insert(id);
