@@ -236,8 +236,12 @@ impl Findings {
             out += &join(&manager.address.host, &bundle);
         }
         out += &ports;
-        out += &format!("\nThen set the servers up, as root on a manager's host:\n{harden}");
-        for (at, server) in plan.guards.iter().enumerate() {
+        let place = if lacks_ssh { "where a manager runs" } else { "as root on a manager's host" };
+        out += &format!("\nThen set the servers up, {place}:\n{harden}");
+        if lacks_ssh && !plan.guards.is_empty() {
+            out += "\nIf a server has a host of its own, install its guard's bundle there with conclave join.\n";
+        }
+        for (at, server) in plan.guards.iter().filter(|_| !lacks_ssh).enumerate() {
             if at == 0 {
                 out += "\nStart the guard on each database host without a manager, which needs the package too:\n";
             }
