@@ -103,7 +103,7 @@ fn own_role(role: Role) -> ManagerRole {
 fn headline(cause: String) -> Headline {
     let advice = Refusal::NoQuorum.remedy().last(
         Action::RestoreGroup,
-        "Only if they are lost for good, run {} as docs/operating/disaster-recovery.md describes.",
+        "Only if they are permanently lost, run {} as docs/operating/disaster-recovery.md describes.",
     );
     let no_cluster = "".into();
     let (remedy, actions) = (advice.text(&no_cluster), ActionDocument::list(&advice, &no_cluster));

@@ -193,7 +193,7 @@ pub enum When {
     Now,
     /// It needs an operator's judgement, which its sentence describes.
     Chosen,
-    /// The last resort, if a server is lost for good.
+    /// The last resort, if a server is permanently lost.
     Lost,
 }
 

@@ -50,7 +50,7 @@ impl Replacement {
         }
         chosen(
             Action::ReplaceHost(host.into()),
-            "If that host is lost for good, install a new one, and run {}. Add --with HOST if it has another name.",
+            "If that host is permanently lost, install a new one, and run {}. Add --with HOST if it has another name.",
         )
     }
 

@@ -201,7 +201,7 @@ impl Planner<'_> {
             let doubt = self.reason_to_keep(lost);
             self.refusals.extend(doubt.map(|why| {
                 format!(
-                    "{why}. If its disk is lost for good, power the old host off, and pass --anyway"
+                    "{why}. If its disk is permanently lost, power the old host off, and pass --anyway"
                 )
             }));
         }
