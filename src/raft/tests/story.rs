@@ -12,7 +12,7 @@ const FORMATS: [u32; 7] = [1, 8, 13, 19, 20, 21, 22];
 type Scene = fn(&mut Story);
 
 /// Each scene, with the format that it needs.
-const SCENES: [(&str, u32, Scene); 18] = [
+const SCENES: [(&str, u32, Scene); 19] = [
     ("failover", 1, failover_and_rebuild),
     ("undo", 1, undone_failover),
     ("switchover", 1, unfinished_switchover),
@@ -31,6 +31,7 @@ const SCENES: [(&str, u32, Scene); 18] = [
     ("verify", 21, verify),
     ("identity", 22, identity_and_flushing),
     ("interval", 23, interval_and_restore),
+    ("alert", 23, drain_and_alert),
 ];
 
 /// The log index of the first command. The members and the leader's blank entry come before it.
@@ -614,6 +615,19 @@ fn interval_and_restore(story: &mut Story) {
     let settled = json!([[2, ["policy", "last_failover_minutes"]]]);
     story.put("apply_file", json!({"definition": definition, "actor": ann(), "settled": settled}));
     story.define(story.definition("quorum", json!({"last_failover_minutes": 600, "heal": true})));
+}
+
+fn drain_and_alert(story: &mut Story) {
+    story.adopt("quorum", json!({}));
+    let mut definition = story.definition("quorum", json!({}));
+    definition["mail"] = json!({
+        "to": ["dba@example.com"], "from": "conclave@example.com", "host": "localhost", "port": 25, "tls": "none",
+        "deadline_ms": 10_000,
+    });
+    story.define(definition);
+    story.put("drain", json!({"server": "db3", "by": ann(), "reason": "disks"}));
+    let alerted = json!({"condition": "partial", "failover": 0, "losses": 1, "wall_ms": WALL_MS});
+    story.put("note_alert", json!({"receiver": "mail", "alerted": alerted}));
 }
 
 /// Each number of the policy with its format, its least value and its greatest value.
