@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use super::{facts_of, repairs, seen};
 use crate::{
-    decide::{Move, View, rules::repair::rejoin},
+    decide::{
+        Move, View,
+        rules::{repair::rejoin, status::remedy},
+    },
     fixture::*,
     model::{
         Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, Stage, StepEvidence,
@@ -200,4 +203,22 @@ fn former_primary_behind_purged_binlogs_keeps_the_rows_that_its_successor_may_la
     };
     assert!(refusals(true, Discard::Proved).contains("may hold their only copy"));
     assert_eq!([refusals(true, Discard::All), refusals(false, Discard::Proved)], [""; 2]);
+}
+
+#[test]
+fn status_names_the_start_as_the_present_work_only_after_an_answer_of_the_host() {
+    use crate::model::{
+        Problem,
+        advice::{Action, Goal},
+    };
+    let actions = |view: &View| {
+        let advice = remedy::of_problem(view, &"app1".into(), &Problem::Former { server: name(1) });
+        Vec::from_iter(advice.actions().cloned())
+    };
+    let mut view = view_of(&replaced());
+    assert_eq!(actions(&view), [Action::Wait(Goal::Start)]);
+    seen(&mut view).lives.clear();
+    assert_eq!(actions(&view), [Action::Wait(Goal::Check)]);
+    seen(&mut view).silent_hosts.insert(name(1), NOW.minus(Micros(2_000_000)));
+    assert_eq!(actions(&view), [Action::BringHostBack, Action::Wait(Goal::Check)]);
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     decide::case::Case,
-    model::{Micros, Obstacle, ServerName, StepKind},
+    model::{Micros, Mono, Obstacle, ServerName, StepKind},
 };
 
 /// Whether the loss of the host of `server` takes `other` along. `other` is another server, or a witness.
@@ -27,18 +27,20 @@ pub(crate) fn is_lost_with(case: Case<'_>, server: &ServerName, other: &ServerNa
     })
 }
 
-/// Whether neither the server nor its host answers. An SSH session outlasts its host by some seconds, so a short command that
-/// hangs counts too.
+/// Whether neither the server nor its host answers. An SSH session outlasts its host by some seconds, so a keepalive or a
+/// short command that hangs counts too.
 pub(crate) fn is_silent(case: Case<'_>, server: &ServerName) -> bool {
     const SHORT: Micros = Micros(1_500_000);
     let Case { view, cluster, seen } = case;
+    let is_late = |since: &Mono| view.now.since(*since) >= SHORT;
     let hangs = cluster.repairs.get(server).is_some_and(|task| {
         let is_short = matches!(task.goal, StepKind::DropVips { .. } | StepKind::Unfence);
         // A rewind also meets that obstacle on a host that answers, for example with a full disk.
         let is_rewind = matches!(task.goal, StepKind::Rewind { .. });
         let last = task.runs.iter().rfind(|it| it.outcome.is_some());
-        is_short && seen.running.get(&task.id).is_some_and(|since| view.now.since(*since) >= SHORT)
+        is_short && seen.running.get(&task.id).is_some_and(is_late)
             || !is_rewind && last.is_some_and(|it| it.obstacle() == Some(Obstacle::Host))
     });
+    let hangs = hangs || seen.silent_hosts.get(server).is_some_and(is_late);
     case.facts(server).is_none() && (hangs || matches!(seen.logins.get(server), Some(Err(_))))
 }

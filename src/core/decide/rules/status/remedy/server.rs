@@ -9,13 +9,14 @@ use crate::{
             server::{
                 ackers, hold, hosts, member,
                 next::{Awaited, Cause, Next},
-                reach,
+                reach, start,
             },
         },
     },
     model::{
         Discard, Micros, Problem, ServerName,
         advice::{Action, Advice, Goal, chosen, now, wait},
+        process::Life,
     },
 };
 
@@ -28,9 +29,8 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         Goal::Replicate if !member::is_member(case.cluster, server) => Goal::Rejoin,
         goal => goal,
     };
-    let once = |event: &str| {
-        now(Action::Wait(goal), format!("The managers {} once {event}.", goal.row().2))
-    };
+    let words = |event: &str| format!("The managers {} once {event}.", goal.row().2);
+    let once = |event: &str| now(Action::Wait(goal), words(event));
     Some(match next {
         Next::Wait(Awaited::Attempt, _) => once("the new primary is in place"),
         Next::Wait(Awaited::Routine, _) => once("the running routine allows it"),
@@ -41,7 +41,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         Next::Wait(Awaited::Primary, Goal::MoveVip | Goal::Compare) => once("the primary takes writes"),
         Next::Wait(Awaited::Healing, _) => once("every server replicates or is drained").say("No command is needed."),
         _ if hosts::is_silent(case, server) => now(Action::BringHostBack, "Bring the host of SERVER back.")
-            .and(Action::Wait(goal), "The managers then take SERVER back without a command."),
+            .and(Action::Wait(Goal::Check), "The managers then take SERVER back without a command."),
         Next::Retry(_) if rejoin::awaits_consent(case, server) => of_request(case, server, None)?,
         Next::Retry(_) => "Remove the cause of the failed repair task on SERVER.".into(),
         Next::Wait(Awaited::Primary, _) => once("the primary takes writes"),
@@ -50,9 +50,11 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
             Action::Wait(goal),
             "mysqld is starting on SERVER, and its crash recovery can take long. No command is needed. If this lasts, read its error log.",
         ),
-        // An SSH session outlasts its host by some seconds.
+        // An SSH session outlasts its host by some seconds. Until the host has answered, the managers can only check.
         _ if case.facts(server).is_none() && !matches!(goal, Goal::Check | Goal::Copy) => {
-            once("its host answers").say("No command is needed.")
+            let has_answered = start::life(case, server, None).is_some_and(|it| it != Life::Unknown);
+            let present = if has_answered { goal } else { Goal::Check };
+            now(Action::Wait(present), words("its host answers")).say("No command is needed.")
         }
         _ => wait(goal),
     })
