@@ -208,3 +208,27 @@ fn empty_server_with_the_identity_of_an_earlier_successor_is_refused() {
     let refusals = routine::plan(&view, &"app1".into(), (&kind, ann()), &found).unwrap_err();
     assert!(refusals.concat().contains("of the lost db4"), "{refusals:?}");
 }
+
+#[test]
+fn new_server_that_refuses_the_managers_is_no_silent_host() {
+    use crate::model::{
+        Problem,
+        advice::{Action, Goal},
+    };
+    let actions = |group: &Group, server: u64| {
+        let (mut refused, why) = (no_look(server), "error 1130 (Host is not allowed to connect)");
+        refused.seen = Err(why.into());
+        let mut view = view(group, healthy().into_iter().take(2).chain([refused]));
+        seen(&mut view).logins.insert(name(server), Err("another host key".into()));
+        let problem = Problem::ServerUnreachable { server: name(server), why: why.into() };
+        let advice = remedy::of_problem(&view, &"app1".into(), &problem);
+        Vec::from_iter(advice.actions().cloned())
+    };
+    let (mut begun, mut placed) = (group(), group());
+    assert_eq!(actions(&begun, 3), [Action::Repair]);
+    let routine = plan(&without_db3(&begun), 3, empty(), false).unwrap();
+    change(&mut begun, RoutineChange::Begin(Box::new(routine.clone())));
+    assert_eq!(actions(&begun, 3), [Action::Wait(Goal::Repair)]);
+    substitute(&mut placed, routine);
+    assert_eq!(actions(&placed, 4), [Action::Wait(Goal::Repair)]);
+}

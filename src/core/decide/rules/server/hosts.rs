@@ -42,5 +42,7 @@ pub(crate) fn is_silent(case: Case<'_>, server: &ServerName) -> bool {
             || !is_rewind && last.is_some_and(|it| it.obstacle() == Some(Obstacle::Host))
     });
     let hangs = hangs || seen.silent_hosts.get(server).is_some_and(is_late);
-    case.facts(server).is_none() && (hangs || matches!(seen.logins.get(server), Some(Err(_))))
+    case.facts(server).is_none()
+        && !super::reach::answers_with_error(case, server)
+        && (hangs || matches!(seen.logins.get(server), Some(Err(_))))
 }

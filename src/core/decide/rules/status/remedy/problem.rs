@@ -30,8 +30,13 @@ pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Advice 
         Some(advice(case, server, problem)?.on(server))
     });
     let advice = advice.unwrap_or_else(|| problem.remedy().on(problem.server()));
-    if advice.has_command() && Case::of(view, name).is_some_and(|it| is_replaced(it, problem)) {
-        return wait(Goal::Repair).on(problem.server());
+    let is_moot = |case: Case<'_>| {
+        is_replaced(case, problem)
+            && (advice.has_command() || problem.server().is_some_and(|it| case.facts(it).is_none()))
+    };
+    if Case::of(view, name).is_some_and(is_moot) {
+        let words = "The managers are replacing the host of SERVER. No command is needed.";
+        return now(Action::Wait(Goal::Repair), words).on(problem.server());
     }
     let replacement = Case::of(view, name).and_then(|case| of_lost_host(case, problem));
     advice.then(replacement.unwrap_or_default().on(problem.server()))
@@ -51,8 +56,12 @@ fn is_replaced(case: Case<'_>, problem: &Problem) -> bool {
             |item: &Item| matches!(item, Item::Substitute(it) if it.server.name == server.name);
         routine.done.iter().any(|(item, _)| is_it(item))
     });
+    let is_awaited = cluster.running_routine().and_then(|it| it.item())
+        == Some(&Item::Answers(server.name.clone()));
     match is_placed {
-        true => case.facts(&server.name).is_some() && !cluster.is_primary(&server.name),
+        true => {
+            (is_awaited || case.facts(&server.name).is_some()) && !cluster.is_primary(&server.name)
+        }
         false => request.concerns(server),
     }
 }
@@ -70,7 +79,10 @@ fn of_lost_host(case: Case<'_>, problem: &Problem) -> Option<Advice> {
         ServerUnreachable { .. } | Former { .. } | Errant { .. } | Unreplicated { .. } => {
             let server = cluster.definition.server(name)?;
             let is_silent = match server.ssh {
-                Some(_) => hosts::is_silent(case, name),
+                // A new installation at that address answers with an error, and refuses the login.
+                Some(_) => {
+                    hosts::is_silent(case, name) || matches!(seen.logins.get(name), Some(Err(_)))
+                }
                 None => {
                     !reach::refuses_managers(case, name) && !reach::answers_with_error(case, name)
                 }
