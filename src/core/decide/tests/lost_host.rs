@@ -232,3 +232,18 @@ fn new_server_that_refuses_the_managers_is_no_silent_host() {
     substitute(&mut placed, routine);
     assert_eq!(actions(&placed, 4), [Action::Wait(Goal::Repair)]);
 }
+
+#[test]
+fn successor_is_no_acker_for_a_failover_before_it_has_its_copy() {
+    use crate::decide::{case::Case, rules::failover::former};
+    let mut group = group();
+    let routine = plan(&without_db3(&group), 3, empty(), false).unwrap();
+    substitute(&mut group, routine);
+    let may_serve = |executed: GtidSet| {
+        let db4 = ServerFacts { read_only: true, super_read_only: true, executed, ..empty().facts };
+        let mut view = view(&group, healthy().into_iter().take(2).chain([look(4, db4)]));
+        seen(&mut view).observe(no_look(1), NOW);
+        former::may_serve(Case::of(&view, &"app1".into()).unwrap(), &name(4))
+    };
+    assert_eq!([GtidSet::empty(), run(1, 9)].map(may_serve), [false, true]);
+}

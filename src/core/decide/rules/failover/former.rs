@@ -14,11 +14,15 @@ use crate::{
 };
 
 /// Whether the server may acknowledge the next primary's commits, provided that it has no errant transaction. It is
-/// demoted, so its executed transactions are final.
+/// demoted, so its executed transactions are final. An empty server cannot follow before it has got its copy.
 pub(crate) fn may_serve(case: Case<'_>, server: &ServerName) -> bool {
     let member = case.cluster.members.get(server);
-    member.is_some_and(|it| matches!(it.standing, Standing::Former { .. }))
-        && case.cluster.definition.policy.rejoin
+    let primary = case.cluster.primary().and_then(|it| case.seen.last_answer(it));
+    let is_empty =
+        case.facts(server).zip(primary).is_some_and(|(it, primary)| it.has_nothing_of(primary));
+    member.is_some_and(|it| {
+        matches!(it.standing, Standing::Former { .. }) && !(is_empty && it.way_back.awaits_copy)
+    }) && case.cluster.definition.policy.rejoin
         && is_demoted(case, server)
 }
 
