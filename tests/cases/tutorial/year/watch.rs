@@ -29,6 +29,8 @@ pub struct Look {
     pub has_mysqld: bool,
     /// mysqld answers on its socket.
     pub answers: bool,
+    /// It has the managers' account. A new installation lacks it.
+    pub has_account: bool,
     pub is_writable: bool,
     pub receives: bool,
     pub applies: bool,
@@ -48,7 +50,7 @@ fn look(host: &Host, desk: &Host) -> Look {
         "[[ $(timeout 0.5 bash -c ': </dev/tcp/{}/9' 2>&1) != *refused* ]] || echo link: Yes
         ! pgrep -f '^/usr/bin/conclave manager' >/dev/null || echo manager: Yes
         ! pgrep -x 'mysqld|mariadbd' >/dev/null || echo mysqld: Yes
-        timeout 1 mysql -Ee \"SELECT IF(CONCAT(@@read_only) IN ('0', 'OFF'), 'Yes', 'No') AS writable; SHOW REPLICA STATUS\" || true",
+        timeout 1 mysql -Ee \"SELECT IF(CONCAT(@@read_only) IN ('0', 'OFF'), 'Yes', 'No') AS writable, IF(COUNT(*), 'Yes', 'No') AS account FROM mysql.user WHERE user = 'conclave'; SHOW REPLICA STATUS\" || true",
         desk.ip()
     );
     let output = host.run_within(Duration::from_secs(10), "sh", &["-c", ENTER, "sh", &script], b"");
@@ -62,6 +64,7 @@ fn look(host: &Host, desk: &Host) -> Look {
         has_manager: is_yes("manager"),
         has_mysqld: is_yes("mysqld"),
         answers: values.contains_key("writable"),
+        has_account: is_yes("account"),
         is_writable: is_yes("writable"),
         receives: is_yes("Replica_IO_Running"),
         applies: is_yes("Replica_SQL_Running"),

@@ -140,7 +140,7 @@ fn of_forecasts(said: &Said, world: &World<'_>) -> Vec<String> {
 fn of_causes(said: &Said, world: &World<'_>) -> Vec<String> {
     let is_false = |(code, server): &&(String, String)| match &code["problem.".len()..] {
         "primary_down" | "primary_unreachable" | "server_unreachable" | "start_failed" => {
-            world.is_network_whole() && world.always(server, serves)
+            world.is_network_whole() && world.always(server, |it| serves(it) && it.has_account)
         }
         "replica_broken" => {
             world.always(&said.primary, serves)
