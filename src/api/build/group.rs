@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conclave_core::model::replacement::Replacement;
-use conclave_core::model::{Micros, Refusal, advice::Action};
+use conclave_core::model::{Micros, Refusal};
 use conclave_raft::{MemberNode, Role, Status};
 
 use crate::api::{
@@ -100,10 +100,10 @@ fn own_role(role: Role) -> ManagerRole {
     }
 }
 
+/// A manager cannot tell a slow election from a lost majority, so the advice has no command.
 fn headline(cause: String) -> Headline {
-    let advice = Refusal::NoQuorum.remedy().last(
-        Action::RestoreGroup,
-        "Only if they are permanently lost, run {} as docs/operating/disaster-recovery.md describes.",
+    let advice = Refusal::NoQuorum.remedy().say(
+        "If they are permanently lost, read about conclave group restore in docs/operating/disaster-recovery.md.",
     );
     let no_cluster = "".into();
     let (remedy, actions) = (advice.text(&no_cluster), ActionDocument::list(&advice, &no_cluster));

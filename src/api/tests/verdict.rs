@@ -21,6 +21,8 @@ fn status_without_a_majority_promises_nothing_and_tells_the_cause_once() {
     let cluster = &status.clusters[0];
     assert_eq!((cluster.health, status.exit_code, cluster.ballots.len()), (Health::Critical, 2, 0));
     assert_eq!(Vec::from_iter(cluster.forecasts.iter().map(|it| &it.to)), [&None; 3]);
+    let headline = cluster.headline.as_ref().unwrap();
+    assert!(headline.actions.iter().all(|it| it.command.is_none()), "{}", headline.remedy);
     for text in [print::status(&status, Paint::Plain), print::glance(&status, Paint::Plain)] {
         assert!(!text.contains("OK") && !text.contains("fails over"), "{text}");
         for once in ["no quorum", "conclave group restore", "disaster-recovery.md"] {

@@ -109,7 +109,6 @@ pub enum Action {
     /// With the lost host.
     ReplaceHost(String),
     Restart,
-    RestoreGroup,
     Resume,
     Switchover,
     TakeOver,
@@ -152,7 +151,6 @@ impl Action {
             Self::RemoveServer => ("remove_server", "server remove CLUSTER SERVER"),
             Self::ReplaceHost(_) => ("replace_host", "host replace"),
             Self::Restart => ("restart", "cluster restart CLUSTER"),
-            Self::RestoreGroup => ("restore_group", "group restore FILE"),
             Self::Resume => ("resume", "resume CLUSTER"),
             Self::Switchover => ("switchover", "switchover CLUSTER"),
             Self::TakeOver => ("take_over", "cluster take-over CLUSTER"),
