@@ -171,3 +171,16 @@ fn harden_is_advised_only_in_quorum_mode() {
         [true, false, false]
     );
 }
+
+#[test]
+fn supervisor_of_a_replica_without_ssh_gets_time_for_its_restart() {
+    let mut group = Group::adopted();
+    group.cluster_mut().definition.servers[2].ssh = None;
+    let mut view = view(&group, healthy());
+    fail_probe(&mut view, 3, Observation::REFUSED);
+    for (seconds, action) in [(9, Action::Wait(Goal::Check)), (10, Action::StartMysqld)] {
+        let since = NOW.minus(Micros(seconds * 1_000_000));
+        seen(&mut view).lost.insert(crate::model::Route::Server(name(3)), since);
+        assert_eq!(actions(&view, "problem.server_unreachable"), [action]);
+    }
+}

@@ -18,6 +18,9 @@ const REPEAT: Micros = Micros(5_000_000);
 /// A start that runs for longer is past the failure of an earlier one.
 const EARLY: Micros = Micros(10_000_000);
 
+/// Without SSH nothing shows a supervisor's restart of a replica's mysqld, so it gets this long.
+const RESTART: Micros = Micros(10_000_000);
+
 /// The host's answer about a mysqld that does not answer, unless it is older than the outage or than `since`.
 pub(crate) fn life(case: Case<'_>, server: &ServerName, since: Option<&Mono>) -> Option<Life> {
     let Case { view, seen, .. } = case;
@@ -32,6 +35,11 @@ pub(crate) fn life(case: Case<'_>, server: &ServerName, since: Option<&Mono>) ->
 /// What happens to a mysqld that the managers do not start. Its host may start it, so only the host's word calls for an operator.
 pub(crate) fn by_host(case: Case<'_>, server: &ServerName, cause: Cause) -> Next {
     let has_ssh = case.cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
+    let lost = case.seen.lost.get(&Route::Server(server.clone()));
+    let is_recent = lost.is_some_and(|since| case.view.now.since(*since) < RESTART);
+    if !has_ssh && is_recent && !case.cluster.is_primary(server) {
+        return Next::Wait(Awaited::Probe, Goal::Check);
+    }
     if !has_ssh || matches!(case.seen.logins.get(server), Some(Err(_))) {
         return Next::NeedsOperator(cause);
     }
