@@ -184,3 +184,18 @@ fn supervisor_of_a_replica_without_ssh_gets_time_for_its_restart() {
         assert_eq!(actions(&view, "problem.server_unreachable"), [action]);
     }
 }
+
+#[test]
+fn acker_that_awaits_its_confirmation_is_not_called_missing() {
+    let view = view(&Group::adopted(), healthy());
+    let is_wait = |restarted| {
+        let refusal = crate::model::Refusal::NoCoverage {
+            reached: vec![name(2)],
+            restarted,
+            ackers: 2,
+            acks: 1,
+        };
+        remedy::of_forecast(&view, &"app1".into(), &refusal).is_wait()
+    };
+    assert_eq!([vec![name(3)], Vec::new()].map(is_wait), [true, false]);
+}

@@ -37,17 +37,23 @@ pub fn of_forecast(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice
     let advice = of_refusal(view, name, refusal);
     let work =
         |goal| now(Action::Wait(goal), "The managers check this again after their present work.");
+    // The replicas of this refusal may only await their confirmation.
+    let is_of_ackers = matches!(refusal, Refusal::NoCoverage { .. });
     let milder =
-        Case::of(view, name).filter(|_| advice.has_command()).and_then(|case| match refusal {
-            // Only an operator ends these.
-            Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
-            Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => {
-                let (primary, next) =
-                    (case.cluster.primary()?, tasks::aftercare::of_interval(case));
-                Some(of_next(case, primary, &next)?.on(next.goal().map(|_| primary)))
+        Case::of(view, name).filter(|_| advice.has_command() || is_of_ackers).and_then(|case| {
+            match refusal {
+                // Only an operator ends these.
+                Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
+                Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => {
+                    let (primary, next) =
+                        (case.cluster.primary()?, tasks::aftercare::of_interval(case));
+                    Some(of_next(case, primary, &next)?.on(next.goal().map(|_| primary)))
+                }
+                _ if pending_probes::are_refusals(case, from_ref(refusal)) => {
+                    Some(work(Goal::Check))
+                }
+                _ => tasks::work(case).filter(|_| advice.has_command()).map(work),
             }
-            _ if pending_probes::are_refusals(case, from_ref(refusal)) => Some(work(Goal::Check)),
-            _ => tasks::work(case).map(work),
         });
     milder.unwrap_or(advice)
 }
