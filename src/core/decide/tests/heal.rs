@@ -222,3 +222,27 @@ fn status_names_the_start_as_the_present_work_only_after_an_answer_of_the_host()
     seen(&mut view).silent_hosts.insert(name(1), NOW.minus(Micros(2_000_000)));
     assert_eq!(actions(&view), [Action::BringHostBack, Action::Wait(Goal::Check)]);
 }
+
+#[test]
+fn start_waits_after_a_failed_removal_of_the_vip() {
+    use crate::{
+        model::{Actor, GtidSet, Rejoin, StepKind},
+        state::Planned,
+    };
+    let mut group = replaced();
+    let (actor, discard, extra) = (Actor::Group, Discard::Nothing, GtidSet::empty());
+    group.cluster_mut().members.get_mut(&name(1)).unwrap().rejoin =
+        Some(Rejoin { actor, discard, extra, is_started: false });
+    let planned = Planned { target: name(1), goal: StepKind::DropVips { vips: vec![vip()] } };
+    group.apply(Command::PlanRepair { cluster: "app1".into(), epoch: Epoch(1), planned });
+    let step = group.cluster().repairs[&name(1)].id;
+    group.begin(step);
+    group.end(step, failed());
+    let is_planned = |ago: u64| {
+        let mut view = view_of(&group);
+        seen(&mut view).ended.insert(step, NOW.minus(Micros(ago)));
+        super::short(&repairs(&view))
+            .contains(&format!("plan {} db1", StepKind::StartServer.code()))
+    };
+    assert_eq!([100_000, 3_000_000].map(is_planned), [false, true]);
+}

@@ -188,6 +188,14 @@ fn repair(case: Case<'_>, server: &ServerName, term: Term) -> Option<Move> {
             if is_overtaken { Some(plan(cluster, server, goal)) } else { again }
         }
         (Some(step), Next::Run(_) | Next::Retry(_)) if seen.running.contains_key(&step.id) => None,
+        // These tasks and the removal of a VIP take turns while they fail. A new task has no pause of its own.
+        (Some(step), Next::Run(StepKind::Rewind { .. } | StepKind::StartServer))
+            if matches!(step.goal, StepKind::DropVips { .. })
+                && step.has_failed()
+                && seen.ended.get(&step.id).is_some_and(|at| case.view.now.since(*at) < RETRY) =>
+        {
+            None
+        }
         (
             _,
             Next::Run(goal @ StepKind::Fence { .. }) | Next::Retry(goal @ StepKind::Fence { .. }),
