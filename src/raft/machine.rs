@@ -212,6 +212,12 @@ impl RaftStateMachine<TypeConfig> for Machine {
                     Some(state.apply(id.index, id.leader_id.term, command))
                 }
                 EntryPayload::Membership(membership) => {
+                    let stays = |id: &u64| membership.voter_ids().any(|it| it == *id);
+                    let before = meta.last_membership.membership().voter_ids();
+                    let removed: Vec<u64> = before.filter(|id| !stays(id)).collect();
+                    if !removed.is_empty() && state.format >= State::OUTLASTS_QUIET {
+                        Arc::make_mut(&mut state).former_managers.extend(removed);
+                    }
                     meta.last_membership = StoredMembership::new(Some(id), membership);
                     None
                 }

@@ -59,6 +59,14 @@ impl<D: ManagerHandle> Service<D> {
             moved: members(ask.moved)?,
             is_resumed: ask.resumed,
         };
+        let group = self.handle.group();
+        if let Some(id) = change.added.keys().find(|id| group.former_managers.contains(*id)) {
+            let unused = group.unused_manager_id(self.handle.raft().voters.into_keys());
+            return Err(ApiError::failed_precondition(format!(
+                "nothing was done: manager {id} was removed, and its ID cannot be used again; start the new manager with an \
+                 empty data directory and id = {unused}"
+            )));
+        }
         let who = &asker.name;
         tracing::info!(who, ?change, "an operator changes the members of the group");
         let after = self.handle.change_group(change).await;

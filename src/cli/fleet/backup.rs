@@ -260,7 +260,7 @@ pub(in crate::cli) async fn restore(reach: &Reach, mut args: RestoreArgs) -> Don
         Some(_) => rebuild::fetch(reach).await?.0,
         None => former,
     };
-    let new_id = args.only.and(export.managers.keys().max()).map(|it| it + 1);
+    let new_id = args.only.map(|_| export.state.unused_manager_id(export.managers.keys().copied()));
     let lost = export.managers.iter().filter(|(id, _)| args.only.is_none_or(|only| only == **id));
     let members: Vec<Member> = lost
         .map(|(id, it)| Member {

@@ -40,7 +40,7 @@ mod takeover;
 mod tests;
 mod witness;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use access::{Access, AccessChange, ApiToken, AuditEntry, Role};
 pub use cluster::{ClusterState, Member, Pause, Standing};
@@ -77,6 +77,9 @@ pub struct GroupState {
     /// Tokens, revoked certificates and the audit log.
     #[serde(default = "no_access", skip_serializing_if = "is_no_access")]
     pub access: Shared<Access>,
+    /// The ids of the managers that were removed in format 23 or later. Their hosts may return with their data.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_managers: BTreeSet<u64>,
 }
 
 /// What is remembered of a cluster that was removed.
@@ -107,6 +110,7 @@ impl Default for GroupState {
             clusters: BTreeMap::new(),
             retired: BTreeMap::new(),
             access: no_access(),
+            former_managers: BTreeSet::new(),
         }
     }
 }
@@ -126,6 +130,12 @@ impl GroupState {
 
     /// Most clusters in one group.
     pub const CLUSTERS: usize = 4096;
+
+    /// The id for a new manager. It is above the present ids, and above those of all former managers.
+    pub fn unused_manager_id(&self, present: impl IntoIterator<Item = u64>) -> u64 {
+        let all = present.into_iter().chain(self.former_managers.iter().copied());
+        all.max().unwrap_or(0).saturating_add(1)
+    }
 
     /// Applies one committed command. `index` and `term` are the log entry's own.
     pub fn apply(&mut self, index: u64, term: u64, command: Command) -> Reply {

@@ -480,6 +480,23 @@ async fn a_lost_manager_is_replaced_under_a_new_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_id_of_a_removed_manager_is_not_given_to_a_new_one() {
+    let hosts = Hosts::formed().await;
+    let upgrade = crate::types::Command::Upgrade { format: State::FORMAT };
+    let deadline = Instant::now() + PATIENCE;
+    while hosts.leader().await.state().borrow().format < State::FORMAT {
+        let answer = hosts.leader().await.propose(upgrade.clone()).await;
+        assert!(Instant::now() < deadline, "{answer:?}");
+    }
+    let (_, after) = hosts.change(Change { removed: [3].into(), ..Change::default() }).await;
+    for id in after.keys() {
+        let mut watch = hosts.node(*id).state();
+        let seen = watch.wait_for(|it| it.unused_manager_id(after.keys().copied()) == 4);
+        assert!(matches!(tokio::time::timeout(PATIENCE, seen).await, Ok(Ok(_))), "manager {id}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_group_grows_from_one_to_five_and_shrinks_while_it_decides() {
     let mut hosts = Hosts::empty();
     let first = hosts.members()[&1].clone();

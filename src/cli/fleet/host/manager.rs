@@ -2,7 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
-use conclave_core::model::replacement::Replacement;
+use conclave_core::{model::replacement::Replacement, state::GroupState};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -53,7 +53,7 @@ impl Change {
     /// `None`: the lost host has no manager, or that manager has been replaced.
     pub async fn of(
         reach: &Reach,
-        group: &GroupDocument,
+        (group, state): (&GroupDocument, &GroupState),
         request: &Replacement,
     ) -> Result<Option<Self>, Failure> {
         let refused = |why: String| Err(Failure::refused(format!("nothing was changed: {why}")));
@@ -94,7 +94,12 @@ impl Change {
                 it.id, lost.id
             ));
         }
-        let unused = group.managers.iter().map(|it| it.id).max().unwrap_or(0) + 1;
+        if let Some(id) = found.filter(|it| state.former_managers.contains(it)) {
+            return refused(format!(
+                "the removed manager {id} runs at {address}; stop it, and empty its data directory"
+            ));
+        }
+        let unused = state.unused_manager_id(group.managers.iter().map(|it| it.id));
         let by =
             Member { id: found.unwrap_or(unused), address, rack: request.rack_after(&lost.rack) };
         Ok(Some(Self { lost: lost.id, by, is_running: found.is_some() }))

@@ -185,7 +185,7 @@ pub(in crate::cli) async fn run(reach: &Reach, Command::Replace(args): Command) 
     let (export, _) = rebuild::fetch(reach).await?;
     let (hosts, certificates) = (&args.hosts, &authority_dir(args.dir.clone()));
     let request = &request::of(&args, &export)?;
-    let change = manager::Change::of(reach, &group, request).await?;
+    let change = manager::Change::of(reach, (&group, &export.state), request).await?;
     let mut works = Vec::new();
     for cluster in export.state.clusters.values() {
         works.extend(plan(reach, cluster, (request, args.anyway)).await?);
