@@ -55,7 +55,10 @@ impl<D: ManagerHandle> Service<D> {
             return self.answer(asker, call, notice).await;
         };
         // A request with a mistyped name must not push real entries out of the log.
-        if !matches!(call, Call::ClusterApply(_) | Call::GroupChange(_) | Call::Access(_)) {
+        if !matches!(
+            call,
+            Call::ClusterApply(_) | Call::GroupChange(_) | Call::Access(_) | Call::Secrets(_)
+        ) {
             self.known(&cluster.as_str().into())?;
         }
         let texts = match call {

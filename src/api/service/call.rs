@@ -88,6 +88,7 @@ pub(super) enum Route {
 impl Call {
     pub(super) fn route(&self) -> Route {
         match self {
+            Self::Secrets(ask) if !super::secrets::changed_by(ask).is_empty() => Route::Leader,
             Self::TryAccount(_) | Self::GroupInit(_) | Self::Secrets(_) | Self::Proxy(_) => {
                 Route::Here
             }

@@ -47,6 +47,12 @@ impl Whom {
 /// A manager that has not answered the leader for so long is not asked for a majority.
 const DOWN: Duration = Duration::from_secs(2);
 
+/// The entries that an operator gives to all managers. The leader takes such a call, because it writes the audit log.
+pub(super) fn changed_by(ask: &SecretsRequest) -> Entries {
+    let given = ask.spread.then(|| serde_json::from_str::<Entries>(&ask.entries).ok());
+    given.flatten().unwrap_or_default()
+}
+
 impl<D: ManagerHandle> Service<D> {
     /// Without TLS any client could read the secrets.
     pub(crate) fn can_store_secrets(&self) -> bool {

@@ -94,6 +94,9 @@ fn ssh_key(site: &Site) {
     let first = lines();
     assert!(!logs_in("conclave-app1/id_ed25519") && logs_in("/etc/conclave/ssh/key"));
 
+    let audit = on(db1, "conclave audit -o json");
+    assert!(audit.contains("store an SSH key") && !audit.contains("PRIVATE KEY"), "{audit}");
+
     // db3 then refuses the managers' key.
     let operators =
         on(db1, "ssh-keygen -q -t ecdsa -b 384 -N '' -f .ssh/id_ecdsa; cat .ssh/id_ecdsa.pub");

@@ -7,9 +7,10 @@ use conclave_core::{
 };
 
 use crate::{
+    adapters::secrets::stored::Entries,
     api::{
         pb::{ClusterApplyRequest, GroupMember, Intervention, JobKind},
-        service::{Call, cluster::known_version, job::kind_of},
+        service::{Call, cluster::known_version, job::kind_of, secrets::changed_by},
     },
     config::difference,
 };
@@ -163,11 +164,14 @@ impl Call {
                 };
                 (action, String::new(), details)
             }
+            Self::Secrets(ask) => {
+                let (cluster, details) = of_secrets(&changed_by(ask))?;
+                ("secrets", cluster, details)
+            }
             // There is no log before the group exists, and guards and proxies are no operators.
             Self::GroupInit(_) | Self::Lease(_) | Self::Proxy(_) => return None,
-            // Only the leader writes the audit log, and each manager stores its own secrets.
-            Self::Secrets(_) | Self::Job(_) => return None,
-            Self::Status(_)
+            Self::Job(_)
+            | Self::Status(_)
             | Self::Explain(_)
             | Self::Report(_)
             | Self::Check(_)
@@ -207,6 +211,28 @@ fn of_definition(group: &GroupState, ask: &ClusterApplyRequest) -> (String, Stri
         }
     };
     (name, if lines.is_empty() { "no key differs".into() } else { lines.join("\n") })
+}
+
+/// The cluster's name, and the kinds of the changed secrets. An SSH key's own name has a digest of the key, so it stays out.
+fn of_secrets(entries: &Entries) -> Option<(String, String)> {
+    let (mut cluster, mut changes) = ("", Vec::<String>::new());
+    for (key, entry) in entries {
+        let (owner, name) = key.split_once('/').unwrap_or(("", key.as_str()));
+        let what = match name.split_once('/').unwrap_or((name, "")) {
+            ("ssh_key", _) => "an SSH key of the managers".to_owned(),
+            ("mysql", account) => format!("the password of {account}"),
+            ("known_hosts", "") => "the SSH host keys".to_owned(),
+            ("known_hosts", host) => format!("the SSH host keys of {host}"),
+            ("ssl_mode" | "file", _) => "the TLS settings for the servers".to_owned(),
+            _ => "a secret".to_owned(),
+        };
+        let change = format!("{} {what}", if entry.value.is_some() { "store" } else { "delete" });
+        if !changes.contains(&change) {
+            changes.push(change);
+        }
+        cluster = cluster.max(owner);
+    }
+    (!changes.is_empty()).then(|| (cluster.to_owned(), changes.join(", ")))
 }
 
 /// An agent's option may be a credential, and so may each part of a URL but its host.
@@ -257,9 +283,13 @@ fn of_routine(kind: &Kind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::{
-        pb::{DrainRequest, JobRequest, SwitchoverRequest},
-        scene::{Story, app1},
+    use crate::{
+        adapters::secrets::stored::{Entry, Name},
+        api::{
+            pb::{DrainRequest, JobRequest, SecretsRequest, SwitchoverRequest},
+            scene::{Story, app1},
+            service::call::Route,
+        },
     };
 
     fn said(call: Call) -> String {
@@ -291,6 +321,31 @@ mod tests {
         assert_eq!(said(Call::Drain(drain)), "drain app1 db3, new disk");
         let switch = SwitchoverRequest { cluster: cluster(), ..Default::default() };
         assert_eq!(said(Call::Switchover(switch)), "switchover app1 from db1");
+    }
+
+    #[test]
+    fn changed_secrets_are_named_without_their_values_and_go_to_the_leader() {
+        let call = |all: &[(Name<'_>, Option<&str>)], spread| {
+            let mut entries = Entries::new();
+            for (name, value) in all {
+                let entry = Entry { value: value.map(String::from), ..Entry::default() };
+                entries.insert(name.key(&app1()), entry);
+            }
+            let entries = serde_json::to_string(&entries).unwrap();
+            Call::Secrets(SecretsRequest { entries, spread, ..Default::default() })
+        };
+        let new = [(Name::RotatedSshKey("public"), Some("private"))];
+        assert_eq!(call(&new, true).route(), Route::Leader);
+        assert_eq!(said(call(&new, true)), "secrets  store an SSH key of the managers");
+        let former = [(Name::RotatedSshKey("a"), None), (Name::RotatedSshKey("b"), None)];
+        assert_eq!(said(call(&former, true)), "secrets  delete an SSH key of the managers");
+        let password = [(Name::Password("repl"), Some("pw"))];
+        assert_eq!(said(call(&password, true)), "secrets app1 store the password of repl");
+        // One manager passes the entries on to another, and a command asks for the public keys.
+        for call in [call(&new, false), call(&[], true)] {
+            assert_eq!(call.route(), Route::Here);
+            assert!(call.change(&Story::adopted().group).is_none());
+        }
     }
 
     #[test]
