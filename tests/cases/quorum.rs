@@ -114,6 +114,13 @@ fn neglect(lab: &Lab) {
          SET GLOBAL super_read_only = ON",
     )
     .unwrap();
+    // A full dump lists a plugin that is not loaded.
+    db3.sql(
+        "SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; \
+         INSERT INTO mysql.plugin VALUES ('rpl_semi_sync_source', 'semisync_source.so'); \
+         SET GLOBAL super_read_only = ON",
+    )
+    .unwrap();
 }
 
 #[test]
