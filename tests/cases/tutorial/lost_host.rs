@@ -1,4 +1,4 @@
-//! `conclave host replace` under a new name, for a host with the only replica, a manager and a witness.
+//! `conclave host replace` for each host of two servers with witnesses, and for a replica of MariaDB.
 
 use conclave_lab::Host;
 
@@ -34,7 +34,7 @@ fn refusal(host: &Host, command: &str) -> String {
     said
 }
 
-fn site() -> Site {
+fn site(has_proxy: bool) -> Site {
     let site = Site::up(Product::Mysql, 5);
     on(site.host("db3"), "systemctl stop mysql");
     on(
@@ -50,16 +50,22 @@ fn site() -> Site {
         "mysql -e 'STOP REPLICA; CHANGE REPLICATION SOURCE TO SOURCE_AUTO_POSITION = 1; START REPLICA'",
     );
     site.start_writer();
-    site.start_group_with("--witnesses --proxy=127.0.0.1:4306");
+    site.start_group_with(if has_proxy {
+        "--witnesses --proxy=127.0.0.1:4306"
+    } else {
+        "--witnesses"
+    });
     site.manual("conclave cluster harden app1 --apply");
-    on(site.handle(), "ssh db3 conclave join - <conclave-app1/proxy.bundle");
+    if has_proxy {
+        on(site.handle(), "ssh db3 conclave join - <conclave-app1/proxy.bundle");
+    }
     site.await_protection();
     site
 }
 
 #[test]
 fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
-    let site = site();
+    let site = site(true);
     let [db1, db2, db3, db4, db5] = ["db1", "db2", "db3", "db4", "db5"].map(|it| site.host(it));
     assert!(refusal(db1, REPLACE).contains("is not lost"));
 
@@ -136,4 +142,67 @@ fn lost_host_is_replaced_under_a_new_name_and_its_successor_takes_over() {
     });
     // No command has run on db3, so its guard has stored the list.
     on(db3, "conclave group export /tmp/export; grep -q '\"manager\": *4' /tmp/export");
+}
+
+/// Waits until the plan has this line, and then runs the command.
+fn replace(site: &Site, command: &str, line: &str) {
+    stand::wait(line, || {
+        let plan = try_on(site.handle(), &format!("{command} --dry-run"));
+        if !plan.status.success() {
+            println!("{}", String::from_utf8_lossy(&plan.stderr));
+        }
+        plan.status.success() && String::from_utf8_lossy(&plan.stdout).contains(line)
+    });
+    let script = format!("timeout 110 {command} --yes 2>&1");
+    println!("{}", on_within(stand::SOON * 2, site.handle(), &script));
+}
+
+#[test]
+fn witness_host_is_replaced_under_its_name_and_then_the_lost_primary_under_a_new_one() {
+    let site = site(false);
+    let [db1, db2, db3, db4] = ["db1", "db2", "db3", "db4"].map(|it| site.host(it));
+    on(
+        db3,
+        "systemctl stop conclave conclave-witness conclave-guard
+        rm -rf /etc/conclave/* /var/lib/conclave/* /var/lib/conclave-witness/*",
+    );
+    replace(&site, "conclave host replace db3", "replace manager 3 by manager 4");
+    site.await_protection();
+    let dumps =
+        "SELECT user FROM information_schema.processlist WHERE command LIKE \"Binlog Dump%\"";
+    let dumps = value(db1, dumps);
+    assert!(dumps.lines().any(|it| it.starts_with("repl_w3_")), "{dumps}");
+    let again = try_on(db1, "conclave group add 3=db5:7300,db5");
+    assert!(format!("{again:?}").contains("manager 3 was removed"), "{again:?}");
+
+    // The failover needs the new witness and the new manager.
+    site.manual("conclave switchover app1 --to db2 --yes");
+    site.await_protection();
+    filter(db2, CUT);
+    on(db2, "ip address flush to 10.77.200.100");
+    site.await_failover(db2);
+    replace(&site, REPLACE, "replace manager 2 by manager 5");
+    site.manual("conclave cluster end-interval app1");
+    site.await_protection();
+    site.manual("conclave switchover app1 --to db4 --yes");
+    site.check_rows(db4);
+}
+
+#[test]
+fn mariadb_replica_is_replaced_by_a_copy_and_its_successor_takes_over() {
+    let site = Site::up(Product::MariaDb, 4);
+    let [db1, db2, db4] = ["db1", "db2", "db4"].map(|it| site.host(it));
+    site.replicate("db1", &["db2", "db3"]);
+    site.start_writer();
+    site.start_group();
+    site.manual("conclave cluster harden app1 --apply");
+    on(db1, "scp conclave_*.deb db4:/tmp/conclave.deb; ssh db4 dpkg -i /tmp/conclave.deb");
+    site.await_protection();
+
+    filter(db2, CUT);
+    replace(&site, REPLACE, "db4 gets a copy by mariadb-backup");
+    site.await_protection();
+    site.manual("conclave switchover app1 --to db4 --yes");
+    site.await_protection();
+    site.check_rows(db4);
 }
