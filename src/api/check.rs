@@ -30,12 +30,13 @@ pub fn replication(
         problems.iter().map(|found| of_problem(view, name, found)).collect();
     let advice = Case::of(view, name).map(preflight::advice).unwrap_or_default();
     findings.extend(advice.iter().map(super::build::finding::for_check));
-    findings.extend(preflight::lags(view, name, lag_s).into_iter().map(|found| FindingDocument {
+    let lags = Case::of(view, name).map(|it| preflight::lags(it, lag_s)).unwrap_or_default();
+    findings.extend(lags.into_iter().map(|(server, what)| FindingDocument {
         code: None,
-        what: format!("{} {}", found.server, found.what),
-        server: Some(found.server.to_string()),
-        health: if found.is_serious { Health::Critical } else { Health::Warning },
-        remedy: found.remedy.into(),
+        what: format!("{server} {what}"),
+        server: Some(server.to_string()),
+        health: Health::Critical,
+        remedy: "wait until it has caught up, and find the cause of the lag".into(),
     }));
     if let Some((cluster, _)) = view.cluster(name) {
         findings.extend(admission::findings(&cluster.definition, cluster.primary(), entries));

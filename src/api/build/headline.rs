@@ -13,7 +13,7 @@ pub(super) fn document(cluster: &ClusterName, found: rule::Headline) -> Headline
     Headline {
         situation: match found.situation {
             rule::Situation::Outage => Situation::Outage,
-            rule::Situation::Maintenance | rule::Situation::SetAside => Situation::Maintenance,
+            rule::Situation::Maintenance => Situation::Maintenance,
             rule::Situation::Healing => Situation::Healing,
             rule::Situation::Rejoin => Situation::Rejoin,
             rule::Situation::Setup => Situation::Setup,

@@ -2,7 +2,11 @@
 
 use super::seen;
 use crate::{
-    decide::rules::status::preflight,
+    decide::{
+        View,
+        case::Case,
+        rules::{server::check::Effect, status::preflight},
+    },
     fixture::*,
     model::{GtidSet, Observation, ServerFacts},
 };
@@ -15,9 +19,20 @@ fn found(server: u64, change: impl FnOnce(&mut ServerFacts)) -> Vec<(String, boo
     {
         change(facts);
     }
+    list(&view)
+}
+
+fn list(view: &View) -> Vec<(String, bool, String)> {
+    let case = Case::of(view, &"app1".into()).unwrap();
+    let advised = preflight::advice(case)
+        .into_iter()
+        .map(|it| (it.server, matches!(it.check.effect, Effect::FailsCheck(_)), it.need.what));
+    let lags = preflight::lags(case, 30).into_iter().map(|(server, what)| (server, true, what));
     let short = |what: &str| what.split([':', '(', ',']).next().unwrap_or_default().trim().into();
-    let list = preflight::list(&view, &"app1".into(), 30).into_iter();
-    list.map(|it| (it.server.0, it.is_serious, short(&it.what))).collect()
+    advised
+        .chain(lags)
+        .map(|(server, is_serious, what)| (server.0, is_serious, short(&what)))
+        .collect()
 }
 
 fn one(server: &str, is_serious: bool, what: &str) -> Vec<(String, bool, String)> {
@@ -71,7 +86,7 @@ fn filters_that_all_replicas_have_are_meant_so() {
     for link in looks.filter_map(|look| look.seen.as_mut().ok()?.replica.as_mut()) {
         link.filters = "Replicate_Ignore_DB: audit".into();
     }
-    assert_eq!(preflight::list(&view, &"app1".into(), 30), []);
+    assert_eq!(list(&view), []);
 }
 
 #[test]

@@ -8,46 +8,16 @@ use crate::{
             chain,
             check::{self, Effect},
         },
-        view::View,
     },
-    model::{ClusterName, ServerDefinition, ServerName},
+    model::{ServerDefinition, ServerName},
 };
 
-/// One such thing.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
-    /// The server.
-    pub server: ServerName,
-    /// Without it the server is of no use in a failover.
-    pub is_serious: bool,
-    /// One sentence, after the server's name.
-    pub what: String,
-    /// What to do about it.
-    pub remedy: &'static str,
-}
-
-/// Everything found on servers that are reached. Replicas may lag so many seconds.
-pub fn list(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
-    let Some(case) = Case::of(view, name) else { return Vec::new() };
-    let advised = advice(case).into_iter().filter_map(|it| {
-        let (Effect::Advises(remedy) | Effect::FailsCheck(remedy)) = it.check.effect else {
-            return None;
-        };
-        let is_serious = matches!(it.check.effect, Effect::FailsCheck(_));
-        Some(Finding { server: it.server, is_serious, what: it.need.what, remedy })
-    });
-    advised.chain(lags(view, name, lag_s)).collect()
-}
-
-/// The replicas that lag more than the caller allows.
-pub fn lags(view: &View, name: &ClusterName, lag_s: u64) -> Vec<Finding> {
-    let Some(case) = Case::of(view, name) else { return Vec::new() };
+/// The replicas that lag more than the caller allows, each with the words after its name.
+pub fn lags(case: Case<'_>, lag_s: u64) -> Vec<(ServerName, String)> {
     let lagging = |ServerDefinition { name, .. }: &ServerDefinition| {
         let lag =
             chain::lag(case, name).filter(|it| *it > lag_s && !case.cluster.is_primary(name))?;
-        let what = format!("lags {lag} s behind, more than {lag_s} s");
-        let remedy = "wait until it has caught up, and find the cause of the lag";
-        Some(Finding { server: name.clone(), is_serious: true, what, remedy })
+        Some((name.clone(), format!("lags {lag} s behind, more than {lag_s} s")))
     };
     case.cluster.definition.servers.iter().filter_map(lagging).collect()
 }

@@ -36,9 +36,8 @@ pub struct Assessment<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
     Outage,
-    /// An operator has paused the cluster, drained a server, or begun a routine.
+    /// An operator has paused the cluster, drained or changed a server, or begun a routine.
     Maintenance,
-    SetAside,
     /// The managers are taking a server back.
     Healing,
     /// A server returns only after an operator's act.
@@ -168,11 +167,8 @@ fn maintenance(cluster: &ClusterState) -> Option<Headline> {
     let aside = cluster.members.iter().find_map(|(server, it)| Some((server, it.set_aside_for()?)));
     if let Some((server, seen)) = aside.filter(|_| cluster.pause.is_none()) {
         let problem = Problem::SetAside { server: server.clone(), seen };
-        return Some(commanded(
-            Situation::SetAside,
-            problem.sentence(),
-            problem.remedy().on(server),
-        ));
+        let advice = problem.remedy().on(server);
+        return Some(commanded(Situation::Maintenance, problem.sentence(), advice));
     }
     let end = |action| now(action, "To end the maintenance, run {}.");
     let (cause, until_ms, advice) = match &cluster.pause {
