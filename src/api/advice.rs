@@ -13,7 +13,7 @@ use super::handle::crowded_rack;
 /// A rejection with its remedy.
 pub fn rejection(rejection: &Rejection) -> String {
     match rejection {
-        Rejection::Refused { refusal: found } => refusal(found),
+        Rejection::Refused { refusal } => line(refusal, &refusal.remedy().to_string()),
         Rejection::NoSuchCluster { .. } => {
             format!("{rejection}; `conclave cluster list` shows the clusters")
         }
@@ -34,7 +34,7 @@ pub fn rejection_in(cluster: &ClusterName, found: &Rejection) -> String {
     rejection(found)
 }
 
-/// As [`refusal`], with the cluster's name in the remedy.
+/// A refusal with its remedy, which has the cluster's name.
 pub fn refusal_in(cluster: &ClusterName, refusal: &Refusal) -> String {
     line(refusal, &refusal.remedy().on(refusal.server()).text(cluster))
 }
@@ -42,11 +42,6 @@ pub fn refusal_in(cluster: &ClusterName, refusal: &Refusal) -> String {
 /// [`refusal_in`], with the remedy for the cluster's present state.
 pub(crate) fn refusal_now(view: &View, cluster: &ClusterName, refusal: &Refusal) -> String {
     line(refusal, &remedy::of_refusal(view, cluster, refusal).text(cluster))
-}
-
-/// A refusal with its remedy.
-pub fn refusal(refusal: &Refusal) -> String {
-    line(refusal, &refusal.remedy().to_string())
 }
 
 fn line(refusal: &Refusal, remedy: &str) -> String {

@@ -237,12 +237,5 @@ fn unprotected(case: Case<'_>, findings: Assessment<'_>) -> Option<Headline> {
         return Some(commanded(Situation::Setup, cause, now(Action::Harden, "Run {}.")));
     }
     let [interval @ Refusal::LastFailoverInterval { .. }] = &refusals[..] else { return None };
-    let primary = cluster.primary()?;
-    let next = tasks::aftercare::of_interval(case);
-    let advice = remedy::of_next(case, primary, &next)?;
-    Some(commanded(
-        Situation::Interval,
-        interval.sentence(),
-        advice.on(next.goal().map(|_| primary)),
-    ))
+    Some(commanded(Situation::Interval, interval.sentence(), remedy::of_interval(case)?))
 }

@@ -10,6 +10,6 @@ pub use self::{
     refusal::{of_forecast, of_refusal},
 };
 pub(crate) use self::{
-    refusal::{end_of_hold, failover, helpful_undrain, server_to_start},
+    refusal::{end_of_hold, failover, helpful_undrain, of_interval, server_to_start},
     server::of_next,
 };

@@ -1,6 +1,6 @@
 //! Tells which [`Next`] a problem belongs to.
 
-use super::server::{of_last_acker, of_next, of_request};
+use super::server::{of_last_acker, of_next, of_refusing, of_request};
 use crate::{
     decide::{
         case::Case,
@@ -25,45 +25,29 @@ use crate::{
 
 /// The remedy of a problem in the cluster's present state.
 pub fn of_problem(view: &View, name: &ClusterName, problem: &Problem) -> Advice {
-    let advice = Case::of(view, name).and_then(|case| {
-        let server = problem.server().or(case.cluster.primary())?;
-        Some(advice(case, server, problem)?.on(server))
-    });
-    let advice = advice.unwrap_or_else(|| problem.remedy().on(problem.server()));
-    let is_moot = |case: Case<'_>| {
-        is_replaced(case, problem)
-            && (advice.has_command() || problem.server().is_some_and(|it| case.facts(it).is_none()))
-    };
-    if Case::of(view, name).is_some_and(is_moot) {
+    let own = || problem.remedy().on(problem.server());
+    let Some(case) = Case::of(view, name) else { return own() };
+    let server = problem.server().or(case.cluster.primary());
+    let advice = server.and_then(|it| Some(advice(case, it, problem)?.on(it))).unwrap_or_else(own);
+    let replaced = problem.server().filter(|it| is_replaced(case, it));
+    if replaced.is_some_and(|it| advice.has_command() || case.facts(it).is_none()) {
         let words = "The managers are replacing the host of SERVER. No command is needed.";
-        return now(Action::Wait(Goal::Repair), words).on(problem.server());
+        return now(Action::Wait(Goal::Repair), words).on(replaced);
     }
-    let replacement = Case::of(view, name).and_then(|case| of_lost_host(case, problem));
-    advice.then(replacement.unwrap_or_default().on(problem.server()))
+    advice.then(of_lost_host(case, problem).unwrap_or_default().on(problem.server()))
 }
 
-/// Whether `conclave host replace` is at work on the problem's server. Only a person starts a mysqld without a service.
-fn is_replaced(case: Case<'_>, problem: &Problem) -> bool {
-    let Case { cluster, .. } = case;
-    let (Some(Kind::Replace { request, .. }), Some(server)) = (
-        cluster.running_routine().map(|it| &it.kind),
-        problem.server().and_then(|it| cluster.definition.server(it)),
-    ) else {
-        return false;
-    };
-    let is_placed = cluster.running_routine().is_some_and(|routine| {
-        let is_it =
-            |item: &Item| matches!(item, Item::Substitute(it) if it.server.name == server.name);
-        routine.done.iter().any(|(item, _)| is_it(item))
-    });
-    let is_awaited = cluster.running_routine().and_then(|it| it.item())
-        == Some(&Item::Answers(server.name.clone()));
-    match is_placed {
-        true => {
-            (is_awaited || case.facts(&server.name).is_some()) && !cluster.is_primary(&server.name)
-        }
-        false => request.concerns(server),
+/// Whether `conclave host replace` is at work on the server. Only a person starts a mysqld without a service.
+fn is_replaced(case: Case<'_>, name: &ServerName) -> bool {
+    let Some(routine) = case.cluster.running_routine() else { return false };
+    let Kind::Replace { request, .. } = &routine.kind else { return false };
+    let Some(server) = case.cluster.definition.server(name) else { return false };
+    let places = |item: &Item| matches!(item, Item::Substitute(it) if it.server.name == *name);
+    if !routine.done.iter().any(|(item, _)| places(item)) {
+        return request.concerns(server);
     }
+    let is_awaited = routine.item() == Some(&Item::Answers(name.clone()));
+    (is_awaited || case.facts(name).is_some()) && !case.cluster.is_primary(name)
 }
 
 /// The replacement of the host on which the problem's server or witness has stayed silent.
@@ -117,13 +101,12 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
     let Case { cluster, .. } = case;
     let (next, is_primary) = (tasks::of_server(case, server), cluster.is_primary(server));
     let of = |next: &Next| of_next(case, server, next);
-    let if_it_is = |goal| of(&next).filter(|_| next.goal() == Some(goal));
     match problem {
         ServerUnreachable { .. } if is_primary && gate::is_deserted(case, Micros(0)) => {
             of_last_acker(case)
         }
         PrimaryDoubtful { .. } if reach::refuses_managers(case, server) => {
-            of(&Next::Wait(Awaited::Verdict, Goal::Check))
+            Some(of_refusing(server))
         }
         ManagerCutOff { why, .. } if why.contains(Observation::REFUSED) => Some(Advice::from(
             "The host of SERVER refuses that manager's connections. Check bind_address, and the firewall rules for that manager's host.",
@@ -142,7 +125,7 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
         AcksLost { .. } if ackers::resist_waking(case) => of(&Next::NeedsOperator(Cause::Rotation)),
         AttemptStuck { .. } => of(&tasks::of_attempt(case)),
         RowsMayBeLost { .. } => of(&aftercare::of_doubt(case, server)),
-        PrimaryReadOnly { .. } => if_it_is(Goal::Open),
+        PrimaryReadOnly { .. } if next.goal() == Some(Goal::Open) => of(&next),
         TwoWritable { .. }
             if next.goal().is_some() || next == Next::NeedsOperator(Cause::Unfenced) =>
         {

@@ -2,7 +2,7 @@
 
 use std::slice::from_ref;
 
-use super::of_next;
+use super::server::{of_next, of_refusing};
 use crate::{
     decide::{
         case::Case,
@@ -37,25 +37,22 @@ pub fn of_forecast(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice
     let advice = of_refusal(view, name, refusal);
     let work =
         |goal| now(Action::Wait(goal), "The managers check this again after their present work.");
-    // The replicas of this refusal may only await their confirmation.
-    let is_of_ackers = matches!(refusal, Refusal::NoCoverage { .. });
-    let milder =
-        Case::of(view, name).filter(|_| advice.has_command() || is_of_ackers).and_then(|case| {
-            match refusal {
-                // Only an operator ends these.
-                Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
-                Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => {
-                    let (primary, next) =
-                        (case.cluster.primary()?, tasks::aftercare::of_interval(case));
-                    Some(of_next(case, primary, &next)?.on(next.goal().map(|_| primary)))
-                }
-                _ if pending_probes::are_refusals(case, from_ref(refusal)) => {
-                    Some(work(Goal::Check))
-                }
-                _ => tasks::work(case).filter(|_| advice.has_command()).map(work),
-            }
-        });
+    let milder = Case::of(view, name).and_then(|case| match refusal {
+        // The replicas of that refusal may only await their confirmation.
+        _ if !advice.has_command() && !matches!(refusal, Refusal::NoCoverage { .. }) => None,
+        // Only an operator ends these.
+        Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
+        Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => of_interval(case),
+        _ if pending_probes::are_refusals(case, from_ref(refusal)) => Some(work(Goal::Check)),
+        _ => tasks::work(case).filter(|_| advice.has_command()).map(work),
+    });
     milder.unwrap_or(advice)
+}
+
+/// What ends the last-failover interval while the primary runs.
+pub(crate) fn of_interval(case: Case<'_>) -> Option<Advice> {
+    let (primary, next) = (case.cluster.primary()?, tasks::aftercare::of_interval(case));
+    Some(of_next(case, primary, &next)?.on(next.goal().map(|_| primary)))
 }
 
 /// `None`: the refusal's own remedy.
@@ -69,8 +66,7 @@ fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     if let (Refusal::StillHeard { .. }, Some(primary)) = (refusal, case.cluster.primary())
         && reach::refuses_managers(case, primary)
     {
-        return of_next(case, primary, &Next::Wait(Awaited::Verdict, Goal::Check))
-            .map(|it| it.on(primary));
+        return Some(of_refusing(primary).on(primary));
     }
     let is_of_interval = matches!(refusal, Refusal::LastFailoverInterval { .. });
     if !is_primary_down(case) {
@@ -95,9 +91,10 @@ fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
     Some(match failover(case, None) {
         // The command that names a lost primary is accepted although the gate knows no primary.
         None if matches!(refusal, Refusal::NoPrimary { .. }) => advice,
-        None if is_waived => "Remove the other reasons first.".into(),
+        Some(Failover { accepts_loss: true, .. }) | None if is_waived => {
+            "Remove the other reasons first.".into()
+        }
         None => return None,
-        Some(it) if it.accepts_loss && is_waived => "Remove the other reasons first.".into(),
         Some(it) => advice.with_options(Action::Failover(it)),
     })
 }

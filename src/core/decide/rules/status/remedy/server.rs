@@ -34,7 +34,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
     Some(match next {
         Next::Wait(Awaited::Attempt, _) => once("the new primary is in place"),
         Next::Wait(Awaited::Routine, _) => once("the running routine allows it"),
-        Next::Wait(Awaited::Verdict, _) => Problem::PrimaryRefuses { primary: server.clone(), by: Vec::new() }.remedy(),
+        Next::Wait(Awaited::Verdict, _) => of_refusing(server),
         Next::Wait(Awaited::Votes, _) => now(Action::Wait(goal), "The managers fail over if a majority confirms that SERVER is down.")
             .or(Action::Repair, "If it runs, check the network, max_connections, and the managers' MySQL account and password."),
         _ if goal == Goal::Failover => wait(goal),
@@ -58,6 +58,11 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         }
         _ => wait(goal),
     })
+}
+
+/// The primary refuses connections, and the managers await the verdict.
+pub(super) fn of_refusing(primary: &ServerName) -> Advice {
+    Problem::PrimaryRefuses { primary: primary.clone(), by: Vec::new() }.remedy()
 }
 
 fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice> {
@@ -208,7 +213,7 @@ pub(super) fn of_request(
 pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
     let primary = case.cluster.primary()?;
     if reach::refuses_managers(case, primary) {
-        return of_next(case, primary, &Next::Wait(Awaited::Verdict, Goal::Check));
+        return Some(of_refusing(primary));
     }
     if ackers::are_cut_off(case, Micros(0)) {
         let cut_off = ackers::cut_off(case, Micros(0));
