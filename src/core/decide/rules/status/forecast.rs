@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// What one fault would lead to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
     /// The fault, for a sentence: "the process of db1 dies".
     pub fault: String,
@@ -101,16 +101,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     if let Some(refusal) =
         other.or_else(|| Some(crate::decide::rules::detection::successor::find(case)?.refusal()))
     {
-        return vec![Forecast {
-            fault: format!("mysqld on {primary} dies"),
-            code: "process".into(),
-            to: None,
-            catch_up_ms: Millis(0),
-            refusals: vec![refusal],
-            possible_loss: None,
-            awaits_probes: false,
-            is_catch_up_open: false,
-        }];
+        let (code, fault) = ("process".into(), format!("mysqld on {primary} dies"));
+        return vec![Forecast { fault, code, refusals: vec![refusal], ..Forecast::default() }];
     }
     let without_process = after(case, BTreeSet::from([primary]));
     let process = Case { seen: &without_process, ..case };
@@ -189,8 +181,7 @@ pub fn of_outage(forecasts: Vec<Forecast>, present: &[Refusal]) -> Vec<Forecast>
     let is_lasting = |it: &&Refusal| !it.is_passing() && !matches!(it, Refusal::NotDown { .. });
     let refusals: Vec<Refusal> = present.iter().filter(is_lasting).cloned().collect();
     if !refusals.is_empty() {
-        (now.to, now.possible_loss, now.catch_up_ms) = (None, None, Millis(0));
-        (now.refusals, now.awaits_probes, now.is_catch_up_open) = (refusals, false, false);
+        now = Forecast { refusals, ..Forecast::default() };
     }
     let same = |it: Forecast| Forecast { code: it.code, fault: it.fault, ..now.clone() };
     forecasts.into_iter().map(same).collect()

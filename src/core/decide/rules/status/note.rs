@@ -52,15 +52,17 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
             .collect()
     });
     out.extend(releases.map(|(product, servers)| Note::NewerRelease { servers, product }));
-    out.extend(case.cluster.members.keys().filter_map(|server| {
-        let host = case.seen.audits.get(server)?.host.as_ref()?;
+    let all_hosts = || {
+        let servers = case.cluster.members.keys();
+        servers.filter_map(|it| Some((it.clone(), case.seen.audits.get(it)?.host.as_ref()?)))
+    };
+    out.extend(all_hosts().filter_map(|(server, host)| {
         let ((count, bytes), files) = host.old_saves.zip(host.files.as_ref())?;
         let path = format!("{}.extra", files.data_dir.trim_end_matches('/'));
-        Some(Note::OldSavedFiles { server: server.clone(), path, count, bytes })
+        Some(Note::OldSavedFiles { server, path, count, bytes })
     }));
-    for server in case.cluster.members.keys() {
-        let host = case.seen.audits.get(server).and_then(|it| it.host.as_ref());
-        out.extend(host.into_iter().flat_map(|it| &it.kept_data).map(|kept| {
+    for (server, host) in all_hosts() {
+        out.extend(host.kept_data.iter().map(|kept| {
             let (server, bytes, removal) = (server.clone(), kept.bytes, kept.removal());
             match kept.is_failed_copy {
                 true => Note::FailedCopy { server, bytes, removal },
@@ -68,10 +70,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
             }
         }));
     }
-    let hosts = || {
-        let servers = case.cluster.members.keys().filter(|it| case.facts(it).is_some());
-        servers.filter_map(|it| Some((it.clone(), case.seen.audits.get(it)?.host.as_ref()?)))
-    };
+    let hosts = || all_hosts().filter(|it| case.facts(&it.0).is_some());
     let servers: Vec<ServerName> =
         hosts().filter(|it| it.1.updates_itself).map(|it| it.0).collect();
     out.extend((!servers.is_empty()).then_some(Note::AutomaticUpdates { servers }));

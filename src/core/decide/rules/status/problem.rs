@@ -17,7 +17,9 @@ use crate::{
             server::{
                 ackers, aside, chain,
                 check::{self, Subject},
-                errant, filter,
+                errant,
+                fault::Fault,
+                filter,
                 fitness::{self, Unfit},
                 history, hold, hosts, identity, lease, member,
                 next::{Cause, Next},
@@ -48,6 +50,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     if let Some(problem) = successor::find(case).and_then(|it| it.problem(case)) {
         return rival.into_iter().chain([problem]).collect();
     }
+    let is_current = |it: &Problem| !rests_on_old_probe(case, it);
     let mut out = history::problems(case);
     match cluster.primary_term() {
         None => {
@@ -60,9 +63,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
         Some(primary_term) => {
             out.extend(rival);
             let verdict = of_ballots(case, &primary_term.primary);
-            let holder = rescue::sole_holder(cluster)
-                .filter(|_| matches!(verdict, Some(Problem::PrimaryDown { .. })));
             let is_down = matches!(verdict, Some(Problem::PrimaryDown { .. }));
+            let holder = rescue::sole_holder(cluster).filter(|_| is_down);
             out.extend(verdict);
             out.extend(holder.map(|(candidate, server)| Problem::SoleHolder {
                 server: server.clone(),
@@ -70,11 +72,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
                 is_filtered: filter::is_partial(cluster, seen, server),
             }));
             if !is_down || case.facts(&primary_term.primary).is_some() {
-                out.extend(
-                    of_primary(case, primary_term)
-                        .into_iter()
-                        .filter(|it| !rests_on_old_probe(case, it)),
-                );
+                out.extend(of_primary(case, primary_term).into_iter().filter(is_current));
             }
             out.extend(of_attempt(case));
             // Hanging commits keep their connections.
@@ -89,7 +87,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
         }
     }
     for server in &cluster.definition.servers {
-        out.extend(of_server(case, server).into_iter().filter(|it| !rests_on_old_probe(case, it)));
+        out.extend(of_server(case, server).into_iter().filter(is_current));
         out.extend(of_readiness(case, server));
     }
     out.extend(of_copies(cluster, seen));
@@ -132,13 +130,9 @@ const SLOW_FAILOVER: Millis = Millis(10_000);
 
 /// Names the server that would delay the first commit most.
 fn of_delays(case: Case<'_>) -> Option<Problem> {
-    let delays = case.cluster.attempt.is_none().then(|| {
-        prospect::delays(
-            case,
-            &prospect::field(case, Default::default()),
-            crate::decide::rules::server::fault::Fault::Host,
-        )
-    })?;
+    let field =
+        case.cluster.attempt.is_none().then(|| prospect::field(case, Default::default()))?;
+    let delays = prospect::delays(case, &field, Fault::Host);
     let total: u64 = delays.iter().map(|delay| delay.ms.0).sum();
     let worst =
         delays.into_iter().max_by_key(|delay| delay.ms).filter(|_| total > SLOW_FAILOVER.0)?;
@@ -223,14 +217,10 @@ fn of_primary(case: Case<'_>, primary_term: &PrimaryTerm) -> Vec<Problem> {
     if cluster.definition.mode.counts_acks() && acks < wanted && !is_new {
         out.push(Problem::AcksLowered { primary: primary.clone(), acks, wanted });
     }
-    let dropped = cluster.locks.get(&primary).into_iter().flatten();
-    let dropped = dropped.filter(|server| !primary_term.ackers.contains(*server));
-    out.extend(
-        dropped.map(|server| Problem::AckerDropped {
-            server: server.clone(),
-            primary: primary.clone(),
-        }),
-    );
+    let locked = cluster.locks.get(&primary).into_iter().flatten();
+    for server in locked.filter(|it| !primary_term.ackers.contains(*it)) {
+        out.push(Problem::AckerDropped { server: server.clone(), primary: primary.clone() });
+    }
     out
 }
 
@@ -248,8 +238,8 @@ fn unfinished_promotion<'a>(
 }
 
 fn of_attempt(case: Case<'_>) -> Option<Problem> {
-    let Case { seen, .. } = case;
-    let stuck::Stuck { step, why } = stuck::find(case.view, seen, case.cluster.attempt.as_ref()?)?;
+    let stuck::Stuck { step, why } =
+        stuck::find(case.view, case.seen, case.cluster.attempt.as_ref()?)?;
     Some(Problem::AttemptStuck { server: step.target.clone(), step: step.goal.code().into(), why })
 }
 
@@ -261,10 +251,8 @@ fn of_role(case: Case<'_>, name: &ServerName) -> Vec<Problem> {
     }
     let primary = || name.clone();
     let blockage = readiness::reported_stall(cluster, case.seen, name, case.view.now).cloned();
-    let mut out: Vec<Problem> = blockage
-        .map(|blockage| Problem::CannotCommit { primary: primary(), blockage })
-        .into_iter()
-        .collect();
+    let stall = blockage.map(|blockage| Problem::CannotCommit { primary: primary(), blockage });
+    let mut out = Vec::from_iter(stall);
     let facts = case.facts(name);
     let channels = facts.into_iter().flat_map(|facts| &facts.conditions.outside_channels);
     out.extend(channels.filter_map(|it| {
@@ -335,13 +323,15 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     let name = &server.name;
     let is_primary = cluster.primary() == Some(name);
     let mut out = Vec::new();
+    let broken = |why: String| Problem::ReplicaBroken { server: name.clone(), why };
+    let member = cluster.members.get(name);
     let next = tasks::of_server(case, name);
     let failed = start::failure(case, name);
     let failed = failed.map(|why| Problem::StartFailed { server: name.clone(), why: why.into() });
     out.extend(failed.or_else(|| unhealed(case, name, &next)));
-    let change = cluster.members.get(name).and_then(|it| it.set_aside_for());
+    let change = member.and_then(|it| it.set_aside_for());
     out.extend(change.map(|seen| Problem::SetAside { server: name.clone(), seen }));
-    match cluster.members.get(name).map(|member| &member.standing) {
+    match member.map(|member| &member.standing) {
         _ if change.is_some() => {}
         Some(Standing::Former { .. }) if next == Next::NeedsOperator(Cause::Stopped) => {
             out.push(Problem::Stopped { server: name.clone() })
@@ -355,8 +345,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         }
         Some(Standing::Former { .. }) if next == Next::NeedsOperator(Cause::Held) => {
             let why = hold::of(cluster, seen, name).map(Hold::sentence).unwrap_or_default();
-            let why = format!("{why}, so it cannot follow the new primary");
-            out.push(Problem::ReplicaBroken { server: name.clone(), why });
+            out.push(broken(format!("{why}, so it cannot follow the new primary")));
             out.push(Problem::Former { server: name.clone() })
         }
         Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
@@ -376,15 +365,15 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         }
         Some(Standing::Member) | None => {}
     }
-    let differs =
-        cluster.members.get(name).filter(|it| it.compared.differs_in_rows() && it.rejoin.is_none());
+    let differs = member.filter(|it| it.compared.differs_in_rows() && it.rejoin.is_none());
     out.extend(differs.map(|it| Problem::RowsDiffer {
         server: name.clone(),
         objects: it.compared.summary(true),
         is_agreed: it.compared.agreed().next().is_some(),
         doubted: cluster.doubted_primary().or(is_primary.then_some(name)).cloned(),
     }));
-    let is_drained = cluster.members.get(name).is_some_and(|it| it.left_out.is_some());
+    let is_asked_back = member.is_some_and(|it| it.rejoin.is_some());
+    let is_drained = member.is_some_and(|it| it.left_out.is_some());
     let Some(facts) = case.facts(name) else {
         // An operator works on a drained server, and may stop it.
         if is_drained {
@@ -393,7 +382,6 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         let look = seen.observations.get(name).map(|look| look.seen.as_ref().err());
         let why = look.flatten().cloned().unwrap_or_else(|| "no probe finished in time".into());
         out.push(Problem::ServerUnreachable { server: name.clone(), why });
-        let is_asked_back = cluster.members.get(name).is_some_and(|it| it.rejoin.is_some());
         if let Some(Err(why)) = seen.logins.get(name).filter(|_| is_asked_back) {
             out.push(Problem::HostUnreachable { server: name.clone(), why: why.clone() });
         }
@@ -438,23 +426,21 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     let unmet =
         unmet.filter(|it| ![check::EQUAL_ROWS, check::FLUSHED_ROWS].contains(&it.check.code));
     out.extend(unmet.map(|it| Problem::Requirement { server: it.server, what: it.need.what }));
-    let is_repeated = cluster.members.get(name).is_some_and(|it| it.rejoin.is_some());
     if marks.has(Unfit::Emptied) {
-        let way = if is_repeated {
+        let way = if is_asked_back {
             "the managers complete the rebuild"
         } else {
             "repeat that clone, or restore the server from a backup"
         };
-        let why = format!("{}; {way}", Unfit::Emptied.sentence());
-        out.push(Problem::ReplicaBroken { server: name.clone(), why });
-    } else if marks.has(Unfit::Rows(MissingRows::HalfRebuilt)) && !is_repeated {
+        out.push(broken(format!("{}; {way}", Unfit::Emptied.sentence())));
+    } else if marks.has(Unfit::Rows(MissingRows::HalfRebuilt)) && !is_asked_back {
         let why = format!(
             "{0}; run `conclave rejoin {1} {name} --discard-all`. If its rows may be whole, run `conclave verify {1}`, \
              or vouch for them with `conclave server accept {1} {name}`",
             MissingRows::HalfRebuilt.sentence(),
             cluster.definition.name
         );
-        out.push(Problem::ReplicaBroken { server: name.clone(), why });
+        out.push(broken(why));
     } else if !is_primary
         && !has_rejoined(cluster, name)
         && member::has_lost_its_own(case, facts)
@@ -462,18 +448,18 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
     {
         let why = "it lacks transactions that originated on it, and a replica skips events with \
                    its own server_id; rebuild it from a copy of the primary's data";
-        out.push(Problem::ReplicaBroken { server: name.clone(), why: why.into() });
+        out.push(broken(why.into()));
     }
     let why = tasks::has_no_place(case, facts).filter(|_| !is_primary);
     let has_place = why.is_none();
-    out.extend(why.map(|why| Problem::ReplicaBroken { server: name.clone(), why }));
+    out.extend(why.map(broken));
     if let Some(primary) = cluster.primary().filter(|_| !is_primary) {
         if facts.is_writable() && !aside::may_stay_writable(case, name, facts) {
             let (primary, other) = (primary.clone(), name.clone());
             out.push(Problem::TwoWritable { primary, other });
         }
         out.extend(of_replica(case, primary, server, facts).into_iter().filter(|_| !is_drained));
-        let is_copied = is_repeated && !rejoin::awaits_consent(case, name);
+        let is_copied = is_asked_back && !rejoin::awaits_consent(case, name);
         let is_in_use = is_drained || hold::of(cluster, seen, name).is_some();
         out.extend(cannot_follow(case, name, facts).filter(|_| !is_in_use && !is_copied));
         let theirs = case.facts(primary).filter(|_| has_rejoined(cluster, name));

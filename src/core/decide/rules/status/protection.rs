@@ -2,9 +2,12 @@
 
 use super::headline::Assessment;
 use crate::{
-    decide::{case::Case, rules::server::check, view::View},
+    decide::{
+        case::Case,
+        rules::server::{check, member},
+        view::View,
+    },
     model::{ClusterName, Problem},
-    state::Standing,
 };
 
 /// How far a cluster is protected against the failure of its primary; the worst comes first.
@@ -109,14 +112,11 @@ impl Signs {
         let Some(cluster) = view.group.get(name) else { return Self::default() };
         let has = |is_it: fn(&Problem) -> bool| found.problems.iter().any(is_it);
         let settled = || checks.iter().filter(|it| !it.is_awaited);
-        let seen = view.clusters.get(name);
-        let replicas = cluster.members.iter().filter(|(server, it)| {
-            let facts =
-                seen.and_then(|seen| seen.facts(server, view.now, crate::decide::view::FRESH));
+        let (case, seen) = (Case::of(view, name), view.clusters.get(name));
+        let replicas = cluster.members.keys().filter(|server| {
             !cluster.is_primary(server)
-                && it.standing == Standing::Member
-                && it.left_out.is_none()
-                && facts.is_some_and(|it| it.replica.is_some())
+                && member::is_member(cluster, server)
+                && case.and_then(|case| case.facts(server)).is_some_and(|it| it.replica.is_some())
         });
         let has_failed = |destination: &str| {
             seen.and_then(|it| it.publishers.get(destination)).is_some_and(|it| it.error.is_some())
@@ -132,7 +132,7 @@ impl Signs {
             has_attempt: cluster.attempt.is_some(),
             lacks_primary: cluster.primary().is_none(),
             is_primary_down: has(|it| matches!(it, Problem::PrimaryDown { .. })),
-            is_primary_silent: Case::of(view, name)
+            is_primary_silent: case
                 .zip(cluster.primary())
                 .is_some_and(|(case, it)| super::sight::current_facts(case, it).is_none()),
             do_commits_hang: has(|it| matches!(it, Problem::LastAckerLost { .. })),
@@ -145,7 +145,7 @@ impl Signs {
                 && replicas.count() <= cluster.primary_term().map_or(0, |it| it.acks) as usize,
             has_rows_in_doubt: has(|it| matches!(it, Problem::RowsMayBeLost { .. })),
             exceeds_limit: has(|it| matches!(it, Problem::TooLarge { .. })),
-            awaits_audit: Case::of(view, name).is_some_and(|case| {
+            awaits_audit: case.is_some_and(|case| {
                 cluster.definition.servers.iter().any(|it| check::awaits_audit(case, it))
             }),
             outcomes: found.forecasts.iter().map(outcome).collect(),
