@@ -8,9 +8,10 @@ use crate::{
         rules::{
             self,
             repair::{
-                rejoin::{Plan, plan},
+                rejoin::{NOT_SAVED_YET, Plan, plan},
                 tasks,
             },
+            server::next::{Cause, Next},
         },
     },
     fixture::*,
@@ -191,22 +192,41 @@ fn without_ssh(copy: Option<Saved>, encryption: &str, db3: ServerFacts) -> View 
     view
 }
 
+fn next_of(view: &View) -> Next {
+    tasks::of_server(Case::of(view, &"app1".into()).unwrap(), &name(3))
+}
+
 fn is_saved_next(view: &View) -> bool {
-    let next = tasks::of_server(Case::of(view, &"app1".into()).unwrap(), &name(3));
-    matches!(next, rules::server::next::Next::Run(StepKind::SaveExtra { .. }))
+    matches!(next_of(view), Next::Run(StepKind::SaveExtra { .. }))
+}
+
+fn is_cloned_next(view: &View) -> bool {
+    matches!(next_of(view), Next::Run(StepKind::Rebuild { .. }))
+}
+
+/// A saved copy on this manager. Manager 1 leads.
+fn copy(manager: u64) -> Option<Saved> {
+    let saved = Saved { path: "/errant".into(), sha256: "ab".repeat(32) };
+    Saved::of(&saved.line_of(crate::model::ManagerId(manager)))
+}
+
+/// The view after `rejoin --discard-all`. `was_planned`: a former leader has recorded the rebuild.
+fn requested(mut view: View, was_planned: bool) -> View {
+    let mut group = quarantined(0);
+    *group.cluster_mut() = (**view.group.clusters.values().next().unwrap()).clone();
+    assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
+    group.cluster_mut().members.get_mut(&name(3)).unwrap().way_back.is_copying = was_planned;
+    view.group = group.state.into();
+    view
 }
 
 #[test]
 fn server_without_ssh_is_overwritten_only_once_the_present_leader_has_its_transactions() {
-    let copy = |manager| {
-        let saved = Saved { path: "/errant".into(), sha256: "ab".repeat(32) };
-        Saved::of(&saved.line_of(crate::model::ManagerId(manager)))
-    };
     let leader = without_ssh(None, "OFF", returned()).me.0;
     for copy in [None, copy(leader + 1)] {
         let view = without_ssh(copy, "OFF", returned());
         assert!(is_saved_next(&view));
-        assert_eq!(asked(&view, Discard::All).refusals, [rules::repair::rejoin::NOT_SAVED_YET]);
+        assert_eq!(asked(&view, Discard::All).refusals, [NOT_SAVED_YET]);
     }
     let view = without_ssh(copy(leader), "OFF", returned());
     let plan = asked(&view, Discard::All);
@@ -214,17 +234,42 @@ fn server_without_ssh_is_overwritten_only_once_the_present_leader_has_its_transa
     assert!(asked(&view, Discard::Proved).refusals[0].contains("would overwrite"));
 
     // The leader has changed between the request and the rebuild.
-    let mut view = without_ssh(copy(leader + 1), "OFF", returned());
-    let mut group = quarantined(0);
-    *group.cluster_mut() = (**view.group.clusters.values().next().unwrap()).clone();
-    assert_eq!(agree(&mut group, Discard::All), Reply::Ok);
-    view.group = group.state.into();
-    assert!(is_saved_next(&view));
+    assert!(is_saved_next(&requested(without_ssh(copy(leader + 1), "OFF", returned()), false)));
+}
 
-    // The copy of a former leader must do if no new one can be made.
+#[test]
+fn copy_of_a_former_leader_serves_only_while_that_manager_answers() {
     let purged = ServerFacts { purged: run(7, 1), ..returned() };
-    let view = without_ssh(copy(leader + 1), "OFF", purged);
+    let mut view = without_ssh(copy(2), "OFF", purged);
+    let mut votes = tally(crate::model::Epoch(0), [crate::model::Answer::Up; 3]);
+    seen(&mut view).tally = Some(votes.clone());
     assert_eq!(asked(&view, Discard::All).refusals, [""; 0]);
+    assert!(is_cloned_next(&requested(view.clone(), false)));
+
+    votes.ballots.get_mut(&crate::model::ManagerId(2)).unwrap().age =
+        crate::model::Micros(60_000_000);
+    seen(&mut view).tally = Some(votes);
+    let refusals = asked(&view, Discard::All).refusals;
+    assert!(refusals.len() == 1 && refusals[0].starts_with("manager 2 has"), "{refusals:?}");
+    assert!(refusals[0].contains("conclave server accept app1 db3"));
+    assert!(matches!(next_of(&requested(view, false)), Next::NeedsOperator(Cause::CopyRefused)));
+}
+
+#[test]
+fn new_leader_awaits_its_audit_before_it_saves_and_clones() {
+    let mut view = without_ssh(copy(2), "OFF", returned());
+    seen(&mut view).audits.entry(name(3)).or_default().setup = None;
+    assert!(asked(&view, Discard::All).refusals.contains(&NOT_SAVED_YET.to_owned()));
+    assert!(matches!(next_of(&requested(view, false)), Next::Wait(..)));
+}
+
+#[test]
+fn new_leader_saves_before_a_planned_clone_and_repeats_an_interrupted_one() {
+    let after = |db3| requested(without_ssh(copy(2), "OFF", db3), true);
+    assert!(is_saved_next(&after(returned())));
+    let mut emptied = returned();
+    emptied.conditions.is_emptied = true;
+    assert!(is_cloned_next(&after(emptied)));
 }
 
 #[test]

@@ -8,8 +8,8 @@ use super::{
     variables::{self, ENCRYPTED_BINLOG},
 };
 use crate::{
-    decide::case::Case,
-    model::{GtidSet, Saved, ServerName, StepKind},
+    decide::{case::Case, rules::status::sight::CURRENT_VOTE},
+    model::{GtidSet, ManagerId, Saved, ServerName, StepKind},
 };
 
 /// The state of the copy that must exist before a rebuild discards the transactions.
@@ -34,18 +34,35 @@ pub(crate) fn of(
     let has_ssh = cluster.definition.server(server).is_some_and(|it| it.ssh.is_some());
     let fresh = if has_ssh { Saving::Due } else { by_leader(case, server, errant) };
     let Some(saved) = saved else { return fresh };
-    // A former leader may have lost its disk since. The server still has the transactions until its rebuild begins.
-    let is_elsewhere = view.term.is_some() && saved.place().0.is_some_and(|it| it != view.me);
-    let is_rebuilt = cluster.members.get(server).is_some_and(|it| it.way_back.is_copying)
-        || cluster
-            .repairs
-            .get(server)
-            .is_some_and(|it| matches!(it.goal, StepKind::Rebuild { .. }));
-    let is_readable = case.facts(server).is_some_and(|it| errant.is_subset(&it.executed));
+    // A former leader may have lost its disk since.
+    let holder = saved.place().0.filter(|it| view.term.is_some() && *it != view.me);
+    let Some(holder) = holder.filter(|_| is_intact(case, server, errant)) else {
+        return Saving::Done;
+    };
     match fresh {
-        Saving::Due if is_elsewhere && is_readable && !is_rebuilt => Saving::Due,
-        _ => Saving::Done,
+        Saving::Impossible(_) if answers(case, holder) => Saving::Done,
+        Saving::Impossible(why) => Saving::Impossible(format!(
+            "manager {} has the saved copy of the errant transactions, and does not answer; start that manager. The leader \
+             cannot make a new copy: {why}",
+            holder.0
+        )),
+        fresh => fresh,
     }
+}
+
+/// Whether the server still has the transactions, and no clone has begun to delete them. A rebuild on record does not tell: it
+/// may have been refused, or its leader may have been lost before the clone.
+fn is_intact(case: Case<'_>, server: &ServerName, errant: &GtidSet) -> bool {
+    let is_rebuilding = case.cluster.repairs.get(server).is_some_and(|it| {
+        matches!(it.goal, StepKind::Rebuild { .. }) && case.seen.running.contains_key(&it.id)
+    });
+    let facts = case.facts(server).filter(|it| !it.conditions.is_emptied);
+    !is_rebuilding && facts.is_some_and(|it| errant.is_subset(&it.executed))
+}
+
+fn answers(case: Case<'_>, manager: ManagerId) -> bool {
+    let vote = case.seen.tally.as_ref().and_then(|it| it.ballots.get(&manager));
+    case.view.voters.contains(&manager) && vote.is_some_and(|it| it.age <= CURRENT_VOTE)
 }
 
 fn by_leader(case: Case<'_>, server: &ServerName, errant: &GtidSet) -> Saving {

@@ -168,9 +168,22 @@ pub(super) fn quarantined(
 
 /// The step that rebuilds a server, once its errant transactions are saved and an operator has agreed to discard them.
 fn rebuild(case: Case<'_>, server: &ServerName) -> Next {
-    let Some(request) = case.cluster.members.get(server).and_then(|it| it.rejoin.as_ref()) else {
+    let Some(Member { rejoin: Some(request), standing, .. }) = case.cluster.members.get(server)
+    else {
         return Next::NeedsOperator(Cause::NoRequest);
     };
+    // The manager that has the saved copy may have been lost since the request.
+    if let Standing::Quarantined { errant, findings: Some(found), saved: Some(saved) } = standing {
+        match saving::of(case, server, errant, Some(saved)) {
+            Saving::Done => {}
+            Saving::Due => {
+                let (extra, files) = (errant.clone(), found.files.clone());
+                return Next::Run(StepKind::SaveExtra { extra, files });
+            }
+            Saving::Unaudited => return Next::Wait(Awaited::Probe, Goal::Examine),
+            Saving::Impossible(_) => return Next::NeedsOperator(Cause::CopyRefused),
+        }
+    }
     if !identity::against_rejoin(case, server, &request.extra).is_empty() {
         return Next::NeedsOperator(Cause::CopyRefused);
     }
