@@ -336,6 +336,10 @@ pub struct StepOptions {
     pub keeps_source: bool,
     /// A stopped applier is started: policy says so, or an earlier step may have stopped it.
     pub starts_applier: bool,
+    /// The policy `start_appliers` lets an attempt start an applier that a person has stopped.
+    pub overrides_stop: bool,
+    /// An earlier run has failed at a person's hold. If the applier is still stopped, this run leaves it so.
+    pub was_found_held: bool,
     /// A person holds the applier, and this step must not start it.
     pub is_held: bool,
     /// No step of the managers has stopped the server's receiver. If it is stopped, it stays stopped.

@@ -4,7 +4,10 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    decide::{ClusterView, rules::server::hold},
+    decide::{
+        ClusterView,
+        rules::server::{hold, stopped},
+    },
     model::{Applier, Hold, Observation, Outcome, ServerFacts, ServerName, StepKind, Task},
     state::{ClusterState, Member, Standing},
 };
@@ -17,6 +20,8 @@ pub(super) struct Holds(BTreeMap<ServerName, Answer>);
 struct Answer {
     /// The number of the next step, unless a step may be stopping the applier.
     next_step: Option<u64>,
+    /// A transfer of transactions was unfinished. The next probe may have begun before that step has stopped the applier.
+    is_receiving: bool,
     /// An error has stopped the applier, and it has not run since. A change of the source clears the error.
     has_failed: bool,
 }
@@ -33,9 +38,13 @@ impl Holds {
             return false;
         };
         let (earlier, before) = (self.0.get(server).copied(), seen.last_answer(server));
+        let is_receiving = has_unfinished_transfer(state, server);
+        let may_stop = is_receiving
+            || earlier.is_some_and(|it| it.is_receiving)
+            || may_be_stopping(state, server, before.unwrap_or(after));
         let later = Answer {
-            next_step: (!may_be_stopping(state, server, before.unwrap_or(after)))
-                .then_some(state.next_seq),
+            next_step: (!may_stop).then_some(state.next_seq),
+            is_receiving,
             has_failed: match applier(after) {
                 Some(Applier::Broken { .. }) => true,
                 Some(Applier::Off) => earlier.is_some_and(|it| it.has_failed),
@@ -58,7 +67,8 @@ impl Holds {
             known if member.uuid.as_ref() != Some(&after.uuid) => known.cloned(),
             _ if is_limited => Some(Hold::shown_by(after)),
             Some(known) => Some(known.clone()).filter(|it| !it.has_ended(after)),
-            None => (is_stopped && is_by_hand).then(|| Hold::shown_by(after)),
+            None => (is_stopped && (is_by_hand || stopped::was_found_held(state, server)))
+                .then(|| Hold::shown_by(after)),
         };
         let is_unrecorded = |it: &Hold| member.hold.as_ref().is_none_or(|of| of.until != it.until);
         let found = found.filter(is_unrecorded);
@@ -92,7 +102,17 @@ fn has_no_unfinished_step(state: &ClusterState, member: &Member) -> bool {
         && !matches!(last, Some(Outcome::Aborted { unfinished, .. }) if !unfinished.is_empty())
 }
 
-/// Whether the record has a step that may stop the applier of a server in this state.
+/// Whether a step that may stop the applier has yet to give the server its missing transactions.
+fn has_unfinished_transfer(state: &ClusterState, server: &ServerName) -> bool {
+    let mut steps = state.attempt.iter().flat_map(|it| &it.steps).chain(state.repairs.get(server));
+    steps.any(|it| {
+        it.target == *server
+            && matches!(it.goal, StepKind::CatchUp { .. } | StepKind::Rescue { .. })
+            && it.met().is_none()
+    })
+}
+
+/// Whether the record has another step that may stop the applier of a server in this state.
 fn may_be_stopping(state: &ClusterState, server: &ServerName, facts: &ServerFacts) -> bool {
     let keeps_channel = |source: &ServerName| {
         let both = facts.replica.as_ref().zip(state.definition.server(source));
@@ -108,9 +128,7 @@ fn may_be_stopping(state: &ClusterState, server: &ServerName, facts: &ServerFact
             StepKind::Follow { source, .. } => !keeps_channel(source),
             StepKind::Relink { .. } => !facts.changes_links(),
             StepKind::StopReceiver => facts.goes_by_place(),
-            StepKind::CatchUp { .. }
-            | StepKind::Rescue { .. }
-            | StepKind::Detach
+            StepKind::Detach
             | StepKind::ResumeReceiver
             | StepKind::Overtake
             | StepKind::Rebuild { .. }

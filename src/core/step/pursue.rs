@@ -133,7 +133,7 @@ pub(super) async fn pursue<P: Ports>(
         sent: None,
         before_stop: None,
         candidate_at: None,
-        applied_at: None,
+        applied_at: order.step_options.was_found_held.then_some(0),
         has_folder: false,
         has_stopped_for_copy: false,
         notes: Notes::default(),

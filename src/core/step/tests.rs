@@ -1344,3 +1344,14 @@ fn held_replica_is_repointed_and_no_goal_starts_its_applier() {
     mariadb.version = "11.8.9-MariaDB".into();
     assert_eq!(held(StepKind::StopReceiver, &mariadb), Next::Act(SqlAction::StopReceiver));
 }
+
+#[test]
+fn stop_that_a_run_sees_is_a_hold_although_an_earlier_step_may_have_stopped_the_applier() {
+    use super::goal::hold::is_shown;
+    let mut order = order(2, StepKind::Apply { target: run(1, 12) });
+    (order.is_repair, order.step_options.starts_applier) = (false, true);
+    let stopped = replica(|link| link.applier = Applier::Off);
+    assert!(is_shown(&order, &stopped, true) && !is_shown(&order, &stopped, false));
+    order.step_options.overrides_stop = true;
+    assert!(!is_shown(&order, &stopped, true));
+}

@@ -65,3 +65,34 @@ fn hold_outlasts_a_failover_that_follows_the_stop_at_once() {
     manager.group.cluster_mut().primary_terms[0].primary = name(3);
     assert!(found(&mut manager, &stopped).is_some());
 }
+
+#[test]
+fn stop_during_a_catch_up_is_a_hold_if_the_run_says_so_or_the_step_has_ended() {
+    use crate::{
+        fixture::met,
+        model::{StepKind, StepOutcome},
+    };
+    let (runs, stopped) = (replica(Applier::On, true), replica(Applier::Off, true));
+    let is_held = |outcome: Option<StepOutcome>, probes: &[ServerFacts]| {
+        let mut manager = Manager::new();
+        manager.group.open();
+        let attempt = manager.group.cluster_mut().attempt.as_mut().unwrap();
+        let step = attempt.steps.iter_mut().find(|it| it.target == name(2)).unwrap();
+        step.goal = StepKind::CatchUp { donor: name(3), target: run(1, 12) };
+        let step = step.id;
+        manager.group.begin(step);
+        found(&mut manager, std::slice::from_ref(&runs));
+        if let Some(outcome) = outcome {
+            manager.group.end(step, outcome);
+        }
+        found(&mut manager, probes).is_some()
+    };
+    let late = [runs.clone(), runs.clone(), stopped];
+    assert!(!is_held(None, &late), "the step may have stopped it");
+    assert!(is_held(Some(StepOutcome::failed(Hold::REFUSAL.into())), &late[2..]));
+    assert!(is_held(Some(met(&run(1, 12))), &late));
+    assert!(
+        !is_held(Some(met(&run(1, 12))), &late[1..]),
+        "the first probe may be older than the step's stop"
+    );
+}

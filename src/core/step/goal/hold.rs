@@ -3,15 +3,15 @@
 use super::next::Next;
 use crate::{
     decide::StepOrder,
-    model::{Applier, ServerFacts, StepKind},
+    model::{Applier, Hold, ServerFacts, StepKind},
     ports::{Adjustment, SqlAction},
 };
 
 /// Why a step cannot reach its goal.
-pub(in crate::step) const HELD: &str = "a person holds its applier";
+pub(in crate::step) const HELD: &str = Hold::REFUSAL;
 
 /// Whether this probe shows a hold that the leader did not know when it gave the order. `was_applying`: the applier ran at the
-/// run's last probe, and the run has sent no statement since.
+/// run's last probe, or an earlier run has found it held, and this run has sent no statement since.
 pub(in crate::step) fn is_shown(
     order: &StepOrder,
     facts: &ServerFacts,
@@ -26,7 +26,7 @@ pub(in crate::step) fn is_shown(
             || was_applying
                 && is_off
                 && facts.rescue.is_none()
-                && (order.is_repair || !order.step_options.starts_applier))
+                && (order.is_repair || !order.step_options.overrides_stop))
 }
 
 /// What remains of a goal's next action on a held replica. Its receiver may run, and may get another source.

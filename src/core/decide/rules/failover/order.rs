@@ -171,6 +171,8 @@ fn step_options(case: Case<'_>, step: &StepRecord) -> StepOptions {
             .unwrap_or_default(),
         keeps_source: policy.keep_source || !policy.repoint && by_place && !is_switchover,
         starts_applier: policy.start_appliers || stopped::is_applier_ours(cluster, &step.target),
+        overrides_stop: policy.start_appliers,
+        was_found_held: stopped::was_found_held(cluster, &step.target),
         is_held: match cluster.attempt {
             Some(_) => hold::binds_attempts(cluster, seen, &step.target),
             None => hold::of(cluster, seen, &step.target).is_some(),

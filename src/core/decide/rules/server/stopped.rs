@@ -3,7 +3,7 @@
 
 use crate::{
     decide::view::ClusterView,
-    model::{Attempt, Outcome, ServerFacts, ServerName, StepKind},
+    model::{Attempt, Hold, Outcome, ServerFacts, ServerName, StepKind, StepOutcome},
     state::ClusterState,
 };
 
@@ -37,16 +37,36 @@ pub(crate) fn is_applier_ours(cluster: &ClusterState, server: &ServerName) -> bo
     })
 }
 
+/// Whether the last run that needed the server's applier has failed at a person's hold. While a step may stop that applier, only
+/// its run can tell a person's stop from its own.
+pub(crate) fn was_found_held(cluster: &ClusterState, server: &ServerName) -> bool {
+    let steps = attempts(cluster).flat_map(|it| &it.steps).filter(|it| {
+        it.target == *server
+            && matches!(
+                it.goal,
+                StepKind::Rescue { .. } | StepKind::CatchUp { .. } | StepKind::Apply { .. }
+            )
+    });
+    let last = steps.filter_map(|it| it.runs.last()).max_by_key(|it| it.begun);
+    matches!(
+        last.and_then(|it| it.outcome.as_ref()),
+        Some(StepOutcome::Failed { why, .. }) if why.starts_with(Hold::REFUSAL)
+    )
+}
+
+/// The open attempt, and those that it supersedes.
+fn attempts(cluster: &ClusterState) -> impl Iterator<Item = &Attempt> {
+    let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
+    cluster.attempt.iter().chain(cluster.closed().rev().take_while(is_superseded))
+}
+
 /// Whether such a step may have changed the server, in the open attempt or in one that it supersedes.
 fn has_acted(
     cluster: &ClusterState,
     server: &ServerName,
     is_it: impl Fn(&Attempt, &StepKind) -> bool,
 ) -> bool {
-    let is_superseded = |it: &&Attempt| matches!(it.outcome, Some(Outcome::Superseded { .. }));
-    let mut attempts =
-        cluster.attempt.iter().chain(cluster.closed().rev().take_while(is_superseded));
-    attempts.any(|attempt| {
+    attempts(cluster).any(|attempt| {
         let mut own = attempt.steps.iter().filter(|step| step.target == *server);
         own.any(|step| is_it(attempt, &step.goal) && step.may_have_acted())
     })
@@ -89,6 +109,19 @@ mod tests {
         (opening.cause, opening.wanted) = (Cause::Switchover { plan }, Some(name(2)));
         switchover.begin(switchover.steps("follow")[0]);
         assert!(!is_not_ours(switchover.cluster(), &name(3)));
+    }
+
+    #[test]
+    fn run_that_fails_at_a_hold_binds_the_next_run_and_a_lost_run_does_not() {
+        let mut group = planning(StepKind::CatchUp { donor: name(2), target: run(1, 12) });
+        let step = group.attempt().steps.iter().find(|it| it.target == name(3)).unwrap().id;
+        group.begin(step);
+        assert!(!was_found_held(group.cluster(), &name(3)));
+        group.end(step, StepOutcome::failed(Hold::REFUSAL.into()));
+        assert!(was_found_held(group.cluster(), &name(3)));
+        assert!(!was_found_held(group.cluster(), &name(2)));
+        group.begin(step);
+        assert!(!was_found_held(group.cluster(), &name(3)));
     }
 
     #[test]
