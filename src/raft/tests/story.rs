@@ -594,7 +594,7 @@ fn interval_and_restore(story: &mut Story) {
     story.put("record_key", json!({"server": "db3", "before": key("a"), "key": key("b")}));
     let error = json!({"logged_at": 1_700_000_000_000_000_u64, "received": ""});
     story.put("doubt_rows", json!({"server": "db3", "reason": "skipped", "error": error}));
-    let hold = json!({"until": "SQL_BEFORE_GTIDS", "since_s": 1_700_000_000});
+    let hold = json!({"until": "SQL_BEFORE_GTIDS"});
     story.put("note_hold", json!({"server": "db3", "hold": hold}));
     let inheritance = json!({
         "pause": {"actor": ann(), "reason": "disks"}, "interval": [1, 60_000], "members": story.now()["members"],

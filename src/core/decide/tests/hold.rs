@@ -19,7 +19,7 @@ use crate::{
 fn holding(servers: &[u64], until: Option<&str>) -> Group {
     let mut group = Group::adopted();
     for server in servers {
-        let hold = Some(Hold { until: until.map(Into::into), since_s: 0 });
+        let hold = Some(Hold { until: until.map(Into::into) });
         group.apply(Command::NoteHold { cluster: "app1".into(), server: name(*server), hold });
     }
     group

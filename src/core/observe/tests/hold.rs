@@ -48,14 +48,11 @@ fn only_a_stop_without_an_error_a_restart_or_a_step_is_a_hold() {
 }
 
 #[test]
-fn removal_of_the_channel_ends_only_a_stop_that_has_prepared_it() {
-    let is_held_after = |seconds: u64| {
-        let stopped = replica(Applier::Off, true);
-        let uptime_seconds = stopped.uptime_seconds + seconds;
-        let removed = ServerFacts { replica: None, uptime_seconds, ..stopped.clone() };
-        found(&mut Manager::new(), &[stopped, removed]).is_some()
-    };
-    assert!(!is_held_after(1) && is_held_after(60));
+fn hold_outlasts_the_removal_of_the_channel() {
+    let (mut manager, stopped) = (Manager::new(), replica(Applier::Off, true));
+    let removed = ServerFacts { replica: None, ..stopped.clone() };
+    assert!(found(&mut manager, &[stopped, removed]).is_some());
+    assert_eq!(found(&mut manager, &[replica(Applier::On, true)]), None);
 }
 
 #[test]

@@ -176,6 +176,9 @@ fn replica_without_a_channel_does_not_hinder_the_failover() {
             assert_eq!(stand::new_primary(group, "db1"), "db3");
             stand::wait_problem(group, "problem.set_aside");
             group.expect("client", &["undrain", "app1", "db2"]).unwrap();
+            // A probe between the stop and the reset has made the stop a hold.
+            let db2 = lab.host("db2").unwrap();
+            stand::wait("db2 to have a channel", || db2.sql("START REPLICA SQL_THREAD").is_ok());
             wait_following(lab, "db2", "db3");
             for server in &lab.servers()[1..] {
                 assert_eq!(conclave_lab::lost_acked(&history, server).unwrap(), [0; 0]);

@@ -16,9 +16,7 @@ pub const ALL: &[Event] = &[
     ("stopped replica", NONE, |hosts| {
         drop(hosts.sql(&hosts.replica(), "STOP REPLICA; DO SLEEP(5); START REPLICA"))
     }),
-    ("removed channel", NONE, |hosts| {
-        drop(hosts.sql(&hosts.replica(), "STOP REPLICA; RESET REPLICA ALL"))
-    }),
+    ("removed channel", NONE, removed_channel),
     ("restarted primary", FAILOVER, |hosts| {
         drop(on(&hosts.primary(), &format!("systemctl restart {} || true", hosts.unit())))
     }),
@@ -29,6 +27,18 @@ pub const ALL: &[Event] = &[
     ("skipped transaction", NONE, skipped_transaction),
     ("move by hand", FAILOVER, move_by_hand),
 ];
+
+/// A probe between the two statements makes the stop a hold, which only the DBA can end.
+fn removed_channel(hosts: &Hosts) {
+    let replica = hosts.replica();
+    let name = replica.name();
+    hosts.sql(&replica, "STOP REPLICA; RESET REPLICA ALL; DO SLEEP(3)");
+    let cluster = hosts.cluster();
+    let mut servers = cluster["servers"].as_array().into_iter().flatten();
+    if servers.any(|it| it["name"] == name && it["hold"].is_object()) {
+        hosts.sql(&replica, &hosts.follow(&hosts.primary()));
+    }
+}
 
 fn reload(hosts: &Hosts) {
     let (primary, replica) = (hosts.primary().name(), hosts.replica());

@@ -164,7 +164,10 @@ fn of_hold(case: Case<'_>, server: &ServerName) -> Advice {
         }
         false => advice,
     };
-    advice.say("When you no longer need the present rows of SERVER, start the applier without UNTIL. That ends the hold.")
+    advice.say(match facts.is_some_and(|it| it.replica.is_none()) {
+        true => "When you no longer need the present rows of SERVER, point it at the primary, and start the applier. That ends the hold.",
+        false => "When you no longer need the present rows of SERVER, start the applier without UNTIL. That ends the hold.",
+    })
 }
 
 fn refusal(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<String> {
