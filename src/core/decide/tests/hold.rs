@@ -114,3 +114,21 @@ fn forecast_counts_a_held_acker_only_if_its_relay_logs_can_be_read() {
     let refusals = forecast::list(&view, &"app1".into()).remove(0).refusals;
     assert_eq!(refusals, [Refusal::NotReady { server: name(2), blocker }]);
 }
+
+#[test]
+fn advice_on_gtids_starts_no_held_applier() {
+    use crate::{decide::rules::server::check, model::Problem};
+    let (mut view, cluster) = (view(&holding(&[3], None), healthy()), "app1".into());
+    stop_applier(&mut view, 3);
+    let problem = Problem::NoGtids { server: name(3) };
+    let advice = remedy::of_problem(&view, &cluster, &problem).text(&cluster);
+    assert!(advice.contains("ends the hold") && !advice.contains("START"), "{advice}");
+
+    facts_of(&mut view, 3).version = "11.8.9-MariaDB".into();
+    link(facts_of(&mut view, 3)).auto_position = false;
+    let case = Case::of(&view, &cluster).unwrap();
+    let server = case.cluster.definition.server(&name(3)).unwrap();
+    let found = check::warnings(check::Subject::of(case, server, case.facts(&name(3)).unwrap()));
+    let finding = found.iter().find(|it| it.check.code == "gtid_link").unwrap();
+    assert!(!finding.need.remedy.lines().concat().contains("START"));
+}

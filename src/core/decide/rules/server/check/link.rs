@@ -2,7 +2,10 @@
 
 use super::{Need, Remedy, Subject, data, need::seconds};
 use crate::{
-    decide::{case::Case, rules::server::filter},
+    decide::{
+        case::Case,
+        rules::server::{filter, hold},
+    },
     model::{Applier, Family, Millis, ReplicaFacts, ServerFacts, Setting},
 };
 
@@ -81,6 +84,13 @@ pub(super) fn fit_relay(subject: Subject<'_>) -> Option<Need> {
 
 pub(super) fn gtid_link(subject: Subject<'_>) -> Option<Need> {
     let need = subject.settled()?.link().and_then(|_| gtid_link_of(subject.facts))?;
+    let name = &subject.server.name;
+    if subject.case.is_some_and(|it| hold::of(it.cluster, it.seen, name).is_some()) {
+        return Some(Need::by_hand(
+            need.what,
+            "-- change this after you have ended the hold on its applier",
+        ));
+    }
     // The change discards the relay log, which may hold the only copy of an acknowledged transaction.
     let acknowledges = subject.facts.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
     Some(if acknowledges { need } else { Need { remedy: Remedy::UseGtid, ..need } })

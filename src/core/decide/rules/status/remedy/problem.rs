@@ -8,7 +8,7 @@ use crate::{
             failover::gate,
             repair::tasks::{self, aftercare},
             server::{
-                ackers, check, hosts,
+                ackers, check, hold, hosts,
                 next::{Awaited, Cause, Next},
                 reach, start,
             },
@@ -162,6 +162,9 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
             "Bring the host of SERVER back. If it runs, check its sshd, and [ssh] in each manager's secrets file.",
         )),
         Requirement { what, .. } => of_requirement(case, (server, &next), what),
+        NoGtids { .. } if hold::of(cluster, case.seen, server).is_some() => {
+            of(&Next::NeedsOperator(Cause::Held))
+        }
         // The work on a server may end these, and an operator's command would disturb that work.
         NotReady { .. }
         | NoGtids { .. }
