@@ -108,6 +108,10 @@ impl Site for Servers<'_> {
             remedy: first.into_iter().flat_map(|it| list(&it["actions"])).map(action).collect(),
             commands: commands.collect(),
             is_at_rest: cluster["problems"][0].is_null() && cluster["attempt"].is_null(),
+            held: list(&cluster["servers"])
+                .filter(|it| it["hold"].is_object())
+                .map(|it| text(&it["name"]))
+                .collect(),
             has_routine: cluster["routine"]["is_over"] == false,
         })
     }

@@ -222,6 +222,7 @@ impl Play<'_> {
             self.status();
             self.silence.iter_mut().for_each(Silence::relieve);
         }
+        self.dba.note(act, server);
         match act {
             Act::Wait(millis) => self.pass(millis)?,
             Act::LargeCommit(millis) => {

@@ -69,6 +69,8 @@ pub struct Status {
     pub commands: Vec<(String, Action)>,
     /// It shows no problem and no attempt.
     pub is_at_rest: bool,
+    /// The servers with a recorded hold on their applier.
+    pub held: BTreeSet<String>,
     /// A routine has not ended.
     pub has_routine: bool,
 }

@@ -1,9 +1,9 @@
 //! The obedient DBA, who runs the first printed remedy as soon as its condition holds, also while nothing is wrong.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{GLANCE_MS, HEALTHY_GAP_MS, Play};
-use crate::{Act, Action, Statement, act::At, judge::some_rows};
+use crate::{Act, Action, Statement, Status, act::At, judge::some_rows};
 
 /// The DBA does not repeat a remedy within this time.
 const REPEAT_US: u64 = 10_000_000;
@@ -23,6 +23,29 @@ pub(super) struct Dba {
     owed: BTreeSet<u64>,
     /// A large commit is on its way until this time.
     pub commits_until: u64,
+    /// The servers on which the story's person has stopped replication.
+    stopped: BTreeSet<String>,
+    /// Their rows when status first showed the hold. `None`: a person or a restart may have started the applier since.
+    kept: BTreeMap<String, Option<BTreeSet<u64>>>,
+}
+
+impl Dba {
+    /// Remembers what an act does to a server's applier.
+    pub(super) fn note(&mut self, act: Act, server: &str) {
+        match act {
+            Act::Sql("STOP REPLICA") => {
+                self.stopped.insert(server.to_owned());
+                self.kept.remove(server);
+            }
+            Act::Sql(text) if !text.ends_with("START REPLICA") => {}
+            Act::Sql(_) | Act::Kill | Act::Stop | Act::PowerOff => {
+                self.kept.insert(server.to_owned(), None);
+            }
+            // The simulator chooses the server of such a fault.
+            Act::Fault(_) => self.kept.extend(self.stopped.iter().map(|it| (it.clone(), None))),
+            _ => {}
+        }
+    }
 }
 
 /// One instruction.
@@ -60,15 +83,7 @@ impl Play<'_> {
             &[(At::Here, Act::RepairNetwork), (At::All, Act::HostUp), (At::All, Act::Thaw)],
             "db1",
         )?;
-        // Status leaves the end of a hold on an applier to the person who has stopped it.
-        let mut acts = self.story.triggers.iter().flat_map(|it| it.steps);
-        if acts.any(|it| matches!(it.1, Act::Sql("STOP REPLICA") | Act::Fault("stop_replica"))) {
-            let broken =
-                self.status().reasons.into_iter().filter(|it| it.code == "problem.replica_broken");
-            for server in broken.filter_map(|it| it.server) {
-                self.act(Act::Sql("START REPLICA"), &server, &server)?;
-            }
-        }
+        self.end_holds()?;
         let end = self.site.now() + RECOVERY_MS * 1000;
         let is_well = |me: &mut Self| {
             let since = me.site.now().saturating_sub(1_000_000);
@@ -95,8 +110,34 @@ impl Play<'_> {
         Ok(())
     }
 
+    /// Status leaves the end of a hold to the person who has stopped the applier. Until then, that applier must not have run.
+    fn end_holds(&mut self) -> Result<(), String> {
+        for (server, kept) in std::mem::take(&mut self.dba.kept) {
+            let Some((kept, rows)) = kept.zip(self.site.rows(&server)) else { continue };
+            if let Some(rows) = some_rows(rows.difference(&kept).copied()) {
+                self.broken(
+                    Statement::Obeying,
+                    format!("the held applier of {server} has executed {rows}"),
+                );
+            }
+        }
+        let (status, mut stopped) = (self.status(), std::mem::take(&mut self.dba.stopped));
+        let mut acts = self.story.triggers.iter().flat_map(|it| it.steps);
+        if acts.any(|it| it.1 == Act::Fault("stop_replica")) {
+            stopped.extend(status.held);
+        }
+        let broken = status.reasons.into_iter().filter(|it| it.code == "problem.replica_broken");
+        for server in broken.filter_map(|it| it.server).filter(|it| stopped.contains(it)) {
+            self.act(Act::Sql("START REPLICA"), &server, &server)?;
+        }
+        Ok(())
+    }
+
     fn obey(&mut self) -> Result<(), String> {
-        let (remedy, now) = (self.status().remedy, self.site.now());
+        let (Status { remedy, held, .. }, now) = (self.status(), self.site.now());
+        for server in &(&held & &self.dba.stopped) {
+            self.dba.kept.entry(server.clone()).or_insert_with(|| self.site.rows(server));
+        }
         if remedy != self.dba.remedy.0 {
             self.dba.remedy = (remedy.clone(), None);
         }
@@ -117,6 +158,9 @@ impl Play<'_> {
             Order::Do(act, server) => *act == Act::Kill && *server == primary,
             Order::Run(line) => line.starts_with("failover"),
         };
+        if matches!(&order, Order::Do(Act::Sql("START REPLICA"), it) if held.contains(it)) {
+            self.broken(Statement::Obeying, format!("status has advised {order:?} against a hold"));
+        }
         if is_working && stops_primary {
             self.broken(
                 Statement::Obeying,
@@ -137,6 +181,7 @@ impl Play<'_> {
 
     fn run_printed(&mut self, line: &str, is_working: bool) {
         if line.contains("--accept-loss") || line.contains("--discard-all") {
+            self.dba.kept.values_mut().for_each(|it| *it = None);
             let acknowledged: BTreeSet<u64> = self.site.writes().iter().map(|it| it.row).collect();
             for server in self.story.cluster.names() {
                 self.dba.owed.extend(&self.site.rows(&server).unwrap_or_default() & &acknowledged);

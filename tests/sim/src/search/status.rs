@@ -92,6 +92,12 @@ impl World {
             remedy: first.or(entry).map(|it| it.remedy).unwrap_or_default(),
             commands,
             is_at_rest: problems.is_empty() && cluster.attempt.is_none(),
+            held: cluster
+                .members
+                .iter()
+                .filter(|it| it.1.hold.is_some())
+                .map(|it| it.0.to_string())
+                .collect(),
             has_routine: cluster.routine.as_ref().is_some_and(|it| it.item().is_some()),
             forecasts: forecasts
                 .iter()
