@@ -10,9 +10,10 @@ use conclave_core::{
                 headline::{self as top, Assessment},
                 note,
                 protection::Signs,
-                remedy, sight,
+                remedy,
             },
         },
+        view::CURRENT_VOTE,
     },
     model::{Attempt, ClusterName, Mono, Note, Problem, Route, Tally},
     state::ClusterState,
@@ -98,7 +99,7 @@ pub(super) fn document(
         ballots: match &seen.tally {
             Some(tally) if is_current(tally, cluster) => {
                 let mut tally = tally.clone();
-                tally.ballots.retain(|_, it| it.age <= sight::CURRENT_VOTE);
+                tally.ballots.retain(|_, it| it.age <= CURRENT_VOTE);
                 sentence::ballots(&tally)
             }
             Some(_) | None => Vec::new(),

@@ -448,6 +448,9 @@ impl Move {
 /// The greatest age at which a probe counts as fresh.
 pub const FRESH: Micros = Micros(2_500_000);
 
+/// Votes are younger than this while their managers answer.
+pub const CURRENT_VOTE: Micros = Micros(5_000_000);
+
 impl ClusterView {
     /// Whether an operator waits for the answer to a request or to the dry run of a switchover.
     pub fn is_asked(&self) -> bool {

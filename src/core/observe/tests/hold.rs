@@ -72,11 +72,11 @@ fn stop_during_a_catch_up_is_a_hold_if_the_run_says_so_or_the_step_has_ended() {
     let (runs, stopped) = (replica(Applier::On, true), replica(Applier::Off, true));
     let is_held = |outcome: Option<StepOutcome>, probes: &[ServerFacts]| {
         let mut manager = Manager::new();
-        manager.group.open();
+        manager.group = Group::elected();
+        let step = manager.group.steps("apply")[0];
         let attempt = manager.group.cluster_mut().attempt.as_mut().unwrap();
-        let step = attempt.steps.iter_mut().find(|it| it.target == name(2)).unwrap();
-        step.goal = StepKind::CatchUp { donor: name(3), target: run(1, 12) };
-        let step = step.id;
+        attempt.steps.iter_mut().find(|it| it.id == step).unwrap().goal =
+            StepKind::CatchUp { donor: name(3), target: run(1, 12) };
         manager.group.begin(step);
         found(&mut manager, std::slice::from_ref(&runs));
         if let Some(outcome) = outcome {

@@ -1,4 +1,4 @@
-//! What proves that an old primary takes no writes any more? (docs/internals/safety-argument.md, "The fence ladder".)
+//! What proves that an old primary takes no writes any more? (docs/internals/fence-proofs.md)
 //!
 //! ```text
 //!   power   a fence agent ([`super::power_off`]) or a trusted script reports that its host has no power

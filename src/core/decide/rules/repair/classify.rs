@@ -1,5 +1,5 @@
 //! Can anybody have been told OK for a transaction that only a returning server has?
-//! (docs/internals/safety-argument.md, "What a returning server has".)
+//! (docs/internals/safety-argument.md, "A server that returns".)
 //!
 //! Two things must hold for a proof. By the record: it was numbered by the server as primary in
 //! `quorum` mode, and none of the ackers that were stopped for its replacement had received it. By

@@ -4,11 +4,11 @@
 //! in its own data directory.
 
 use super::{
-    identity, member,
+    fitness, identity, member,
     variables::{self, ENCRYPTED_BINLOG},
 };
 use crate::{
-    decide::{case::Case, rules::status::sight::CURRENT_VOTE},
+    decide::{case::Case, view::CURRENT_VOTE},
     model::{GtidSet, ManagerId, Saved, ServerName, StepKind},
 };
 
@@ -56,7 +56,7 @@ fn is_intact(case: Case<'_>, server: &ServerName, errant: &GtidSet) -> bool {
     let is_rebuilding = case.cluster.repairs.get(server).is_some_and(|it| {
         matches!(it.goal, StepKind::Rebuild { .. }) && case.seen.running.contains_key(&it.id)
     });
-    let facts = case.facts(server).filter(|it| !it.conditions.is_emptied);
+    let facts = case.facts(server).filter(|it| !fitness::is_emptied(it));
     !is_rebuilding && facts.is_some_and(|it| errant.is_subset(&it.executed))
 }
 

@@ -113,15 +113,15 @@ mod tests {
 
     #[test]
     fn run_that_fails_at_a_hold_binds_the_next_run_and_a_lost_run_does_not() {
-        let mut group = planning(StepKind::CatchUp { donor: name(2), target: run(1, 12) });
-        let step = group.attempt().steps.iter().find(|it| it.target == name(3)).unwrap().id;
+        let mut group = Group::elected();
+        let step = group.steps("apply")[0];
         group.begin(step);
-        assert!(!was_found_held(group.cluster(), &name(3)));
-        group.end(step, StepOutcome::failed(Hold::REFUSAL.into()));
-        assert!(was_found_held(group.cluster(), &name(3)));
         assert!(!was_found_held(group.cluster(), &name(2)));
-        group.begin(step);
+        group.end(step, StepOutcome::failed(Hold::REFUSAL.into()));
+        assert!(was_found_held(group.cluster(), &name(2)));
         assert!(!was_found_held(group.cluster(), &name(3)));
+        group.begin(step);
+        assert!(!was_found_held(group.cluster(), &name(2)));
     }
 
     #[test]

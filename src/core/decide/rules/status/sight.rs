@@ -5,16 +5,13 @@ use std::{collections::BTreeSet, net::Ipv4Addr};
 use crate::{
     decide::{
         case::Case,
-        view::{ClusterView, FRESH},
+        view::{CURRENT_VOTE, ClusterView, FRESH},
     },
     model::{
         CountedBallot, ManagerId, Micros, Mono, Problem, Refusal, Route, ServerFacts, ServerName,
         Sight, majority,
     },
 };
-
-/// Votes are younger than this while their managers answer.
-pub const CURRENT_VOTE: Micros = Micros(5_000_000);
 
 /// Two managers notice the same start or crash of a server within this time.
 const SKEW: Micros = Micros(1_000_000);

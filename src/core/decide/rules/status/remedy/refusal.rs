@@ -2,13 +2,16 @@
 
 use std::slice::from_ref;
 
-use super::server::{of_next, of_refusing};
+use super::{
+    command::failover,
+    server::{of_next, of_refusing},
+};
 use crate::{
     decide::{
         case::Case,
         rules::{
             detection::verdict,
-            failover::{gate, request},
+            failover::gate,
             repair::tasks,
             server::{
                 fault::Fault,
@@ -18,10 +21,10 @@ use crate::{
             },
             status::pending_probes,
         },
-        view::{OperatorRequest, View},
+        view::View,
     },
     model::{
-        Actor, Blocker, ClusterName, Refusal, ServerName,
+        Blocker, ClusterName, Refusal, ServerName,
         advice::{Action, Advice, Failover, Goal, chosen, now},
     },
 };
@@ -97,32 +100,6 @@ fn advice(case: Case<'_>, refusal: &Refusal) -> Option<Advice> {
         None => return None,
         Some(it) => advice.with_options(Action::Failover(it)),
     })
-}
-
-/// The mildest `conclave failover` that the gate would accept. `None`: no flag is enough.
-pub(crate) fn failover(case: Case<'_>, wanted: Option<&ServerName>) -> Option<Failover> {
-    let Case { view, cluster, .. } = case;
-    let ignores_interval = crate::decide::rules::failover::interval::left_ms(view, cluster) > 0;
-    let is_accepted = |it: &Failover| {
-        let request = OperatorRequest {
-            interval_waived: it.ignores_interval,
-            asserted_dead: it.asserts_death,
-            accepts_loss: it.accepts_loss,
-            switchover: None,
-            ..OperatorRequest::switchover(Actor::Group, wanted.cloned())
-        };
-        // The command asks for fresh votes.
-        let refusals = request::refusals(view, &cluster.definition.name, Some(&request));
-        refusals.iter().all(|it| it.is_passing() || matches!(it, Refusal::NotDown { .. }))
-    };
-    [(false, false), (true, false), (false, true), (true, true)]
-        .map(|(asserts_death, accepts_loss)| Failover {
-            ignores_interval,
-            asserts_death,
-            accepts_loss,
-        })
-        .into_iter()
-        .find(is_accepted)
 }
 
 /// A server beside the primary whose mysqld is down on a host that answers, or is starting. Its return may end a refusal.

@@ -232,7 +232,7 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
         // The ackers of a primary that has just started are about to connect.
         let is_due = gate::is_deserted(case, gate::DESERTED)
             && !case.facts(primary).is_some_and(gate::has_just_started);
-        let failover = is_due.then(|| super::refusal::failover(case, None));
+        let failover = is_due.then(|| super::command::failover(case, None));
         let failover = failover.flatten().filter(|it| !it.accepts_loss);
         return Some(match failover {
             Some(it) => {
