@@ -264,7 +264,14 @@ pub(crate) fn feasible_by(
     let field = ranker.rank(&received);
     let ackers = |left| if accepts_loss { usize::MAX } else { left };
     reached.retain(|name| !witness::has_disk_fault(case, name));
-    out.extend(choice(cluster, &reached, &field, wanted, ackers));
+    let unchosen = choice(cluster, &reached, &field, wanted, ackers);
+    // A diverged witness is no acker, even if the primary's binlog makes up for its copy.
+    if unchosen.iter().any(|it| matches!(it, Refusal::TooFewAckers { .. }))
+        && !out.iter().any(|it| matches!(it, Refusal::WitnessDiverged { .. }))
+    {
+        out.extend(holdings.keys().find_map(|it| divergence(seen, it)));
+    }
+    out.extend(unchosen);
     out.extend(held_donor(case, fault, (&received, &holdings), &field));
     out.extend(missing_replicas(case));
     out
@@ -309,16 +316,17 @@ fn gap(
 ) -> Refusal {
     let mut unusable = holdings.iter().filter(|(name, _)| !reach.usable.contains(name));
     match unusable.next().filter(|_| !matches!(refusal, Refusal::Requirement { .. })) {
-        Some((witness, _)) if seen.surplus.contains_key(witness) => Refusal::WitnessDiverged {
-            witness: witness.clone(),
-            gtids: seen.surplus[witness].to_string(),
-        },
-        Some((witness, it)) => Refusal::WitnessGap {
+        Some((witness, it)) => divergence(seen, witness).unwrap_or_else(|| Refusal::WitnessGap {
             witness: witness.clone(),
             gtids: it.purged.beyond(&reach.held).to_string(),
-        },
+        }),
         None => refusal,
     }
+}
+
+fn divergence(seen: &ClusterView, witness: &ServerName) -> Option<Refusal> {
+    let gtids = seen.surplus.get(witness)?.to_string();
+    Some(Refusal::WitnessDiverged { witness: witness.clone(), gtids })
 }
 
 /// An accepted loss does not allow two primaries. This is the refusal if a primary could still have its commits
