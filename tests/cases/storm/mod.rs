@@ -67,11 +67,16 @@ pub fn clusters(status: &Value) -> impl Iterator<Item = &Value> {
     status["clusters"].as_array().into_iter().flatten()
 }
 
-/// Nothing is wrong, and every fault would be answered by a failover.
+/// Nothing is wrong, and every fault would be answered by a failover. All managers run on the mocks' host, so the loss of that
+/// host leaves no majority.
 pub fn is_well(cluster: &Value) -> bool {
     let is_empty = |list: &Value| list.as_array().is_some_and(Vec::is_empty);
     let mut faults = cluster["forecasts"].as_array().into_iter().flatten();
-    is_empty(&cluster["problems"]) && faults.all(|fault| is_empty(&fault["refusals"]))
+    let is_expected = |fault: &Value| {
+        let mut refusals = fault["refusals"].as_array().expect("a list").iter();
+        refusals.all(|it| fault["code"] == "host" && it["code"] == "gate.no_majority")
+    };
+    is_empty(&cluster["problems"]) && faults.all(is_expected)
 }
 
 pub fn memory_mb(pid: u32) -> u64 {
