@@ -104,7 +104,7 @@ codes! {
         ),
         cause: "Every failover needs a majority of all managers. If one more manager fails, no \
             majority is left.",
-        remedy: "Start the missing managers. Status lists them.",
+        remedy: "Start the missing managers, or move a manager off the primary's host.",
         examples: [Self::NoMajority { left: 1, needed: 2, voters: 3 }],
     }
 
