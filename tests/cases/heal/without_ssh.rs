@@ -44,6 +44,18 @@ fn serves(group: &Group<'_>) {
     group.wait_cluster("every server to serve", SOON, is_whole).unwrap();
 }
 
+/// A new data directory has a new TLS key. Without SSH, an operator accepts it with the command that status prints.
+fn accept_new_key(group: &Group<'_>) {
+    let command = |cluster: &Value| {
+        cluster["problems"].as_array()?.iter().find_map(|it| {
+            let (_, words) = it["sentence"].as_str()?.split_once("run: conclave ")?;
+            Some(Vec::from_iter(words.split([' ', ';']).take(6)).join(" "))
+        })
+    };
+    let cluster = group.wait_cluster("the new TLS key", SOON, |it| command(it).is_some()).unwrap();
+    must(group, "client", &format!("{} --yes", command(&cluster).unwrap()));
+}
+
 /// Runs a command that clones into `server`, and starts that mysqld again as a container engine would.
 fn with_engine(group: &Group<'_>, server: &Host, line: &str) -> String {
     let is_over = AtomicBool::new(false);
@@ -172,6 +184,7 @@ fn replica_is_rebuilt_refilled_and_added_and_the_other_routines_work_or_name_the
     });
     assert!(!say(&group, "client", rejoin).0 && has_row(&db3, 8));
     start_empty(&lab, &db3);
+    accept_new_key(&group);
     stand::wait("the new identity", || say(&group, "client", "server accept app1 db3 --yes").0);
     with_engine(&group, &db3, rejoin);
     serves(&group);
