@@ -22,7 +22,7 @@ pub use self::change::ChangeDocument;
 pub use self::proxy::ProxyDocument;
 pub use self::publisher::PublisherDocument;
 pub use self::report::{
-    ElectionDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
+    ElectionDocument, HistoryDocument, MailDocument, Moment, ReportDocument, WriteBlockDocument,
 };
 pub use self::risk::{CheckFinding, RiskDocument};
 pub use self::verify::{LastPassDocument, PassDocument};

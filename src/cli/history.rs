@@ -1,6 +1,6 @@
 //! `conclave history`.
 
-use serde::Serialize;
+use tonic::Code;
 
 use super::{
     Done, Failure, Output,
@@ -8,8 +8,8 @@ use super::{
     stored,
 };
 use crate::api::{
-    document::{FORMAT, ReportDocument},
-    pb::ReportRequest,
+    document::{FORMAT, HistoryDocument, ReportDocument},
+    pb::{Document, ReportRequest},
     text,
 };
 
@@ -35,31 +35,35 @@ pub struct Args {
     output: Output,
 }
 
-#[derive(Serialize)]
-struct History {
-    format: u32,
-    reports: Vec<ReportDocument>,
-}
-
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let managers = reach.managers()?;
-    let status = stored::group_status(&managers, &args.cluster.unwrap_or_default()).await?;
-    let mut reports = Vec::new();
-    for cluster in &status.clusters {
-        reports.extend(of_cluster(&managers, &cluster.name).await?);
-    }
+    let mut reports = list(&managers, &args.cluster.unwrap_or_default()).await?;
     reports.sort_by_key(|it| std::cmp::Reverse(it.opened_wall_ms));
     match args.output {
         Output::Table => print!("{}", text::history(&reports)),
         Output::Json => {
-            let json = serde_json::to_string_pretty(&History { format: FORMAT, reports });
+            let json = serde_json::to_string_pretty(&HistoryDocument { format: FORMAT, reports });
             println!("{}", json.map_err(Failure::refused)?);
         }
     }
     Ok(0)
 }
 
-/// Asks for each report by its ID, which the managers of every release understand.
+/// Asks once for the list. It may be too large for one answer, and a manager up to 0.2.3 has no such list.
+async fn list(managers: &Managers, cluster: &str) -> Result<Vec<ReportDocument>, Failure> {
+    if let Some(answer) = ask(managers, cluster, true).await?
+        && let Ok(history) = read::<HistoryDocument>(&answer)
+    {
+        return Ok(history.reports);
+    }
+    let mut reports = Vec::new();
+    for cluster in stored::group_status(managers, cluster).await?.clusters {
+        reports.extend(of_cluster(managers, &cluster.name).await?);
+    }
+    Ok(reports)
+}
+
+/// Asks for each report by its ID.
 async fn of_cluster(managers: &Managers, cluster: &str) -> Result<Vec<ReportDocument>, Failure> {
     let Some(newest) = report(managers, cluster).await? else { return Ok(Vec::new()) };
     let (older, mut missing) = (1..newest.epoch, 0);
@@ -75,11 +79,18 @@ async fn of_cluster(managers: &Managers, cluster: &str) -> Result<Vec<ReportDocu
 }
 
 async fn report(managers: &Managers, what: &str) -> Result<Option<ReportDocument>, Failure> {
+    ask(managers, what, false).await?.as_ref().map(read).transpose()
+}
+
+/// `None`: nothing is on record, or the list of `all` reports is too large.
+async fn ask(managers: &Managers, what: &str, all: bool) -> Result<Option<Document>, Failure> {
     let asked = managers.ask(|mut there| async move {
-        match there.report(ReportRequest { caller: caller(), what: what.into() }).await {
-            Err(status) if status.code() == tonic::Code::NotFound => Ok(tonic::Response::new(None)),
+        match there.report(ReportRequest { caller: caller(), what: what.into(), all }).await {
+            Err(it) if it.code() == Code::NotFound || all && it.code() == Code::OutOfRange => {
+                Ok(tonic::Response::new(None))
+            }
             answer => Ok(answer?.map(Some)),
         }
     });
-    asked.await?.as_ref().map(read).transpose()
+    asked.await
 }

@@ -47,7 +47,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let document = match args.from {
         Some(file) => of_file(&file, &what)?,
         None => {
-            let ask = ReportRequest { caller: caller(), what };
+            let ask = ReportRequest { caller: caller(), what, all: false };
             let managers = reach.managers()?;
             let asked = managers.ask(|mut there| {
                 let ask = ask.clone();

@@ -5,6 +5,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{BallotDocument, ExtraDocument, RankDocument, StepDocument};
 
+/// The reports on record. The output of `conclave history`.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct HistoryDocument {
+    /// The version of the document format.
+    pub format: u32,
+    /// The reports. Those of one cluster are listed newest first.
+    pub reports: Vec<ReportDocument>,
+}
+
 /// The report of one failover or switchover, computed from its record alone. The output of `conclave report`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ReportDocument {

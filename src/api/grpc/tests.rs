@@ -32,7 +32,7 @@ use crate::{
     api::{
         admission::Entries,
         client,
-        document::{FORMAT, StatusDocument},
+        document::{FORMAT, HistoryDocument, StatusDocument},
         export::Export,
         handle::{ManagerHandle, Pacing, Snapshot, Told, Tried},
         operator,
@@ -469,8 +469,24 @@ async fn a_failover_is_told_step_by_step_until_it_is_over() {
     };
     assert_eq!((end, sentences.len()), (End::Promoted, 13), "{sentences:#?}");
     assert_eq!(progress.message().await.unwrap(), None);
-    let ask = ReportRequest { caller: caller(), what: "app1-1".into() };
+    let ask = ReportRequest { caller: caller(), what: "app1-1".into(), all: false };
     assert_eq!(there.report(ask).await.unwrap().into_inner().exit_code, 0);
+}
+
+#[tokio::test]
+async fn one_request_lists_the_reports_of_a_cluster_or_of_all() {
+    let pair = Pair::start(false).await;
+    let list = async |what: &str| {
+        let ask = ReportRequest { caller: caller(), what: what.into(), all: true };
+        let json = pair.call_plain(2).await.report(ask).await?.into_inner().json;
+        let history: HistoryDocument = serde_json::from_str(&json).unwrap();
+        Ok::<_, Status>(Vec::from_iter(history.reports.into_iter().map(|it| it.id)))
+    };
+    assert_eq!(list("").await.unwrap(), Vec::<String>::new());
+    pair.world.story.lock().unwrap().opened(Actor::Group, Cause::PrimaryDown);
+    assert_eq!(list("").await.unwrap(), ["app1-1"]);
+    assert_eq!(list("app1").await.unwrap(), ["app1-1"]);
+    assert_eq!(said(list("app9").await).0, Code::NotFound);
 }
 
 #[tokio::test]

@@ -140,7 +140,7 @@ pub(super) async fn report<D: ManagerHandle>(
             .into());
         }
     };
-    document(&site, &caller, Call::Report(ReportRequest { caller: None, what })).await
+    document(&site, &caller, Call::Report(ReportRequest { caller: None, what, all: false })).await
 }
 
 /// From this manager's copy of the replicated state.

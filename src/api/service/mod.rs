@@ -159,6 +159,7 @@ impl<D: ManagerHandle> Service<D> {
         match call {
             Call::Status(ask) => self.local_status(&ask, notice).map(Answer::Document),
             Call::Explain(ask) => self.explain(ask, notice).map(Answer::Document),
+            Call::Report(ask) if ask.all => self.history(&ask.what).map(Answer::Document),
             Call::Report(ask) => self.local_report(&ask.what).map(Answer::Document),
             Call::Check(ask) => self.check(ask).await.map(Answer::Document),
             Call::ClusterApply(ask) => self.cluster_apply(asker, ask).await.map(Answer::Applied),

@@ -8,7 +8,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use super::{Service, access::warn, document, error::ApiError};
 use crate::api::{
     build, check,
-    document::StatusDocument,
+    document::{FORMAT, HistoryDocument, StatusDocument},
     handle::{Findings, ManagerHandle, Pacing, Snapshot},
     pb::{CheckRequest, CheckWhat, ClusterRequest, Document, StatusRequest},
     report,
@@ -95,6 +95,24 @@ impl<D: ManagerHandle> Service<D> {
         let cluster = group.cluster(attempt.cluster());
         let cluster = cluster.map_err(|error| ApiError::not_found(error.to_string()))?;
         document(&report::document(cluster, attempt), 0)
+    }
+
+    /// An empty name stands for all clusters.
+    pub(super) fn history(&self, name: &str) -> Result<Document, ApiError> {
+        let group = self.handle.group();
+        let list = || {
+            let mut reports = Vec::new();
+            for (_, cluster) in group.iter().filter(|it| name.is_empty() || it.0.as_str() == name) {
+                let attempts = cluster.attempt.iter().chain(cluster.closed().rev());
+                reports.extend(attempts.map(|it| report::document(cluster, it)));
+            }
+            document(&HistoryDocument { format: FORMAT, reports }, 0)
+        };
+        if name.is_empty() {
+            return aside(list);
+        }
+        self.known(&ClusterName::from(name))?;
+        list()
     }
 
     pub(super) fn explain(&self, ask: ClusterRequest, notice: &str) -> Result<Document, ApiError> {

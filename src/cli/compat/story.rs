@@ -18,7 +18,7 @@ use crate::{
 
 /// The record of an attempt.
 pub(super) async fn report(managers: &Managers, what: &str) -> Result<ReportDocument, Failure> {
-    let ask = ReportRequest { caller: caller(), what: what.to_owned() };
+    let ask = ReportRequest { caller: caller(), what: what.to_owned(), all: false };
     let document = managers
         .ask(|mut there| {
             let ask = ask.clone();
