@@ -1,7 +1,7 @@
 //! How the managers are reached: flags, and one question to the first manager that answers.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     future::Future,
     path::{Path, PathBuf},
     sync::{Mutex, Once},
@@ -21,7 +21,7 @@ use crate::{
     api::{
         client::{self, Unreachable, is_lost},
         document::FORMAT,
-        pb::{Caller, Document, HelloReply, admin_client::AdminClient},
+        pb::{Caller, Document, HelloReply, HelloRequest, admin_client::AdminClient},
         text::{safe, safe_lines},
     },
     cli::waits::POLL,
@@ -39,6 +39,9 @@ const ANSWER: Duration = Duration::from_secs(15);
 
 /// The pause between two questions of a service for the group's managers.
 const LEARNING: Duration = Duration::from_secs(5);
+
+/// A connection serves the next question only if that follows within this time. A firewall may drop an idle one.
+const REUSE: Duration = Duration::from_secs(1);
 
 /// The managers for which this command has waited in vain. It asks them last from then on.
 static SILENT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -97,6 +100,8 @@ pub(super) struct Managers {
     pub ca: Option<PathBuf>,
     /// `None`: the caller wants exactly these managers.
     known: Option<KnownManagers>,
+    /// The connection to each manager that has answered, and the time of its last greeting.
+    open: Mutex<BTreeMap<String, (Instant, AdminClient<Channel>)>>,
 }
 
 /// Flags that are not given, for programs with other ones.
@@ -198,7 +203,7 @@ impl Reach {
             let silent = SILENT.lock().unpoisoned();
             addresses.sort_by_key(|it| silent.contains(it));
         }
-        Ok(Managers { addresses, tls, ca, known })
+        Ok(Managers { addresses, tls, ca, known, open: Mutex::default() })
     }
 }
 
@@ -217,7 +222,15 @@ impl Managers {
     /// One of them, or another of their group.
     pub(super) fn only(&self, address: &str) -> Self {
         let (tls, ca) = (self.tls.clone(), self.ca.clone());
-        Self { addresses: vec![address.to_owned()], tls, ca, known: None }
+        Self { addresses: vec![address.to_owned()], tls, ca, known: None, open: Mutex::default() }
+    }
+
+    /// Greets over the last connection, because the manager may have lost its leader since. `None`: a new connection is needed.
+    async fn greet_again(&self, address: &str) -> Option<(AdminClient<Channel>, HelloReply)> {
+        let open = self.open.lock().unpoisoned().remove(address);
+        let (_, mut there) = open.filter(|(at, _)| at.elapsed() < REUSE)?;
+        let hello = timeout(POLL, there.hello(HelloRequest {})).await.ok()?.ok()?;
+        Some((there, hello.into_inner()))
     }
 
     async fn greet(
@@ -225,9 +238,16 @@ impl Managers {
         address: &str,
     ) -> Result<(AdminClient<Channel>, HelloReply), Unreachable> {
         let began = Instant::now();
-        let greeted = client::greet(address, self.tls.as_ref()).await;
+        let greeted = match self.greet_again(address).await {
+            Some(greeted) => Ok(greeted),
+            None => client::greet(address, self.tls.as_ref()).await,
+        };
         match &greeted {
-            Ok((_, hello)) => self.known.iter().for_each(|it| it.note(address, hello)),
+            Ok((there, hello)) => {
+                self.known.iter().for_each(|it| it.note(address, hello));
+                let open = (Instant::now(), there.clone());
+                self.open.lock().unpoisoned().insert(address.into(), open);
+            }
             Err(_) if began.elapsed() >= POLL => {
                 _ = SILENT.lock().unpoisoned().insert(address.into())
             }

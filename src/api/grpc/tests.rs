@@ -490,6 +490,26 @@ async fn one_request_lists_the_reports_of_a_cluster_or_of_all() {
 }
 
 #[tokio::test]
+async fn questions_of_one_command_share_a_connection() {
+    let pair = Pair::start(false).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let accepted = Arc::new(Mutex::new(0));
+    let count = accepted.clone();
+    let incoming = futures::StreamExt::inspect(TcpIncoming::from(listener), move |_| {
+        *count.lock().unwrap() += 1;
+    });
+    let handle = Arc::new(Fake { me: 1, world: pair.world.clone() });
+    let router = Server::builder().add_service(service(handle, None));
+    tokio::spawn(router.serve_with_incoming(incoming));
+    // The command asks for the list, and then for the status, which names the known clusters.
+    let line = format!("conclave history app9 --insecure --managers {address}");
+    let ended = tokio::task::spawn_blocking(move || cli::tests::exit(&line)).await.unwrap();
+    assert_eq!(ended, (1, "there is no cluster app9; known: app1".to_owned()));
+    assert_eq!(*accepted.lock().unwrap(), 1);
+}
+
+#[tokio::test]
 async fn a_refused_failover_says_so_and_ends() {
     let pair = Pair::start(false).await;
     pair.world.refusals.lock().unwrap().push(Refusal::NotAutomatic);
