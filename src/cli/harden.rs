@@ -120,11 +120,14 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         let plan = Job::new(reach, &args.cluster, JobKind::Gtids).plan_if_offered().await?;
         is_complete = plan.lines.is_empty() && plan.error.is_none();
     }
-    let notes = super::stored::status(&reach.managers()?, &args.cluster).await.map(|it| it.notes);
+    let notes = match applies {
+        true => super::stored::status(&reach.managers()?, &args.cluster).await.map(|it| it.notes),
+        false => Ok(Vec::new()),
+    };
     let is_of_route = |it: &&crate::api::document::ReasonDocument| {
         it.code == conclave_core::model::Note::NoClientRoute.code()
     };
-    if let Some(note) = notes.iter().flatten().find(is_of_route).filter(|_| applies) {
+    if let Some(note) = notes.iter().flatten().find(is_of_route) {
         say(&format!("warning: {}. {}", safe(&note.sentence), safe(&note.remedy)));
     }
     if asks && !(is_complete && found.is_all_there()) {

@@ -62,25 +62,43 @@ impl<D: ManagerHandle> Service<D> {
     async fn lacking(&self, asker: &Asker, name: &ClusterName, applies: bool) -> Vec<Hardening> {
         self.handle.audit_now(name).await;
         let mut list = harden::list(&self.handle.snapshot_of(name).view, name);
-        for each in &mut list {
-            if let Some(account) = each.account() {
-                let mut tried = self.try_on(Whom::All, asker, name, account).await;
-                if tried.values().all(|it| *it == Admission::NoPassword) && self.can_store_secrets()
-                {
-                    if !applies {
-                        continue;
-                    }
-                    tried = match self.make_password(Whom::All, asker, name, account).await {
-                        Ok(()) => self.try_on(Whom::All, asker, name, account).await,
-                        Err(why) => [("the leader".to_owned(), Admission::Unknown { why })].into(),
-                    };
-                }
-                each.try_out(name, &tried);
-            } else if applies && let Some(account) = each.channel_account() {
-                each.note_login(&self.handle.try_account(name, &account).await);
+        if applies {
+            // The new passwords are stored one at a time.
+            for each in &mut list {
+                self.try_logins(asker, name, each, true).await;
             }
+        } else {
+            let mut tries = Vec::new();
+            for each in &mut list {
+                tries.push(self.try_logins(asker, name, each, false));
+            }
+            futures::future::join_all(tries).await;
         }
         list
+    }
+
+    async fn try_logins(
+        &self,
+        asker: &Asker,
+        name: &ClusterName,
+        each: &mut Hardening,
+        applies: bool,
+    ) {
+        if let Some(account) = each.account() {
+            let mut tried = self.try_on(Whom::All, asker, name, account).await;
+            if tried.values().all(|it| *it == Admission::NoPassword) && self.can_store_secrets() {
+                if !applies {
+                    return;
+                }
+                tried = match self.make_password(Whom::All, asker, name, account).await {
+                    Ok(()) => self.try_on(Whom::All, asker, name, account).await,
+                    Err(why) => [("the leader".to_owned(), Admission::Unknown { why })].into(),
+                };
+            }
+            each.try_out(name, &tried);
+        } else if applies && let Some(account) = each.channel_account() {
+            each.note_login(&self.handle.try_account(name, &account).await);
+        }
     }
 
     pub(crate) async fn make_password(

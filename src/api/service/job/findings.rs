@@ -63,7 +63,10 @@ impl<D: ManagerHandle> Service<D> {
         let Some((cluster, primary, mysql)) = known else { return Ok(Findings::default()) };
         let found = Findings { is_preview, ..Findings::default() };
         let mut inquiry = Inquiry { service: self, asker, mysql, cluster, primary, found };
-        if matches!(kind, Kind::Harden { .. } | Kind::Prepare | Kind::Add { .. }) {
+        // `conclave cluster harden` has had the servers audited just before its preview.
+        if matches!(kind, Kind::Prepare | Kind::Add { .. })
+            || matches!(kind, Kind::Harden { .. }) && !is_preview
+        {
             self.handle.audit_now(name).await;
         }
         match kind {
@@ -96,23 +99,33 @@ impl<D: ManagerHandle> Inquiry<'_, D> {
 
     async fn settings(&mut self, gets_gtids: bool) {
         let view = self.service.handle.snapshot_of(&self.primary.cluster).view;
+        let (mysql, mut asked) = (self.mysql, Vec::new());
         for at in self.places() {
             let facts = routine::facts(&view, &at.cluster)
                 .find(|(name, _)| **name == at.server.name)
                 .map(|(_, it)| it);
-            if facts.is_none_or(|it| it.has_persist())
-                && let Ok(mode) = self.mysql.gtid_mode(&at, SystemClock.after(ANSWER / 3)).await
-            {
-                self.found.gtid_modes.insert(at.server.name.clone(), mode);
+            let has_mode = facts.is_none_or(|it| it.has_persist());
+            let may_clone =
+                facts.is_some_and(|it| it.has_persist() && (it.gtid_mode || gets_gtids));
+            asked.push(async move {
+                let mode = match has_mode {
+                    true => mysql.gtid_mode(&at, SystemClock.after(ANSWER / 3)).await.ok(),
+                    false => None,
+                };
+                let lacks_clone = may_clone
+                    && mysql
+                        .plugins(&at, deadline())
+                        .await
+                        .is_ok_and(|all| all.iter().all(|it| it != "clone"));
+                (at.server.name, mode, lacks_clone)
+            });
+        }
+        for (server, mode, lacks_clone) in futures::future::join_all(asked).await {
+            if let Some(mode) = mode {
+                self.found.gtid_modes.insert(server.clone(), mode);
             }
-            if facts.is_some_and(|it| it.has_persist() && (it.gtid_mode || gets_gtids))
-                && self
-                    .mysql
-                    .plugins(&at, deadline())
-                    .await
-                    .is_ok_and(|all| all.iter().all(|it| it != "clone"))
-            {
-                self.found.lacks_clone.insert(at.server.name);
+            if lacks_clone {
+                self.found.lacks_clone.insert(server);
             }
         }
     }
