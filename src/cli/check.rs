@@ -6,10 +6,11 @@ use super::{
     Done, Failure, Output,
     print::{self, Paint},
     reach::{Managers, Reach, caller, read},
+    stored,
 };
 use crate::api::{
-    document::{CheckDocument, FORMAT, FindingDocument, Health, StatusDocument},
-    pb::{CheckRequest, CheckWhat, StatusRequest},
+    document::{CheckDocument, FORMAT, FindingDocument, Health},
+    pb::{CheckRequest, CheckWhat},
     text::safe_lines,
 };
 
@@ -111,12 +112,7 @@ pub(super) async fn hosts(
     managers: &Managers,
     cluster: &str,
 ) -> Result<Vec<CheckDocument>, Failure> {
-    let status = managers
-        .ask(|mut there| async move {
-            there.status(StatusRequest { caller: caller(), cluster: String::new() }).await
-        })
-        .await?;
-    let status: StatusDocument = read(&status)?;
+    let status = stored::group_status(managers, cluster).await?;
     let members = status.group.managers.iter();
     let ask = request(cluster, CheckWhat::Hosts, 0);
     let asked = members.map(|member| {

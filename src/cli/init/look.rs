@@ -95,14 +95,11 @@ pub(super) async fn observe(
 ) -> Result<View, Failure> {
     let (port, mut view) =
         (login.port(topology.ssl_mode()).map_err(Failure::refused)?, view(topology, definition));
-    for (server, found) in definition.servers.iter().zip(&topology.servers) {
-        let audit = crate::cli::assess::audit(
-            &port,
-            &login.place(&found.seen.address),
-            &definition.replication_accounts(),
-            view.now,
-        )
-        .await;
+    let places = Vec::from_iter(topology.servers.iter().map(|it| login.place(&it.seen.address)));
+    let (accounts, now) = (definition.replication_accounts(), view.now);
+    let audits = places.iter().map(|at| crate::cli::assess::audit(&port, at, &accounts, now));
+    let audits = futures::future::join_all(audits).await;
+    for (server, audit) in definition.servers.iter().zip(audits) {
         view.clusters
             .entry(definition.name.clone())
             .or_default()
