@@ -7,6 +7,7 @@ use super::{
     print::{self, Paint},
     reach::{Managers, Reach, caller, read},
     stored,
+    waits::announced,
 };
 use crate::api::{
     document::{CheckDocument, FORMAT, FindingDocument, Health},
@@ -70,9 +71,13 @@ pub(super) async fn run(reach: &Reach, command: Command) -> Done {
     let unknown = |failure| Failure { exit_code: Health::Unknown.exit_code(), ..failure };
     let managers = reach.managers().map_err(unknown)?;
     let (found, output) = match command {
-        Command::Ssh { cluster, output } => (hosts(&managers, &cluster).await, output),
+        Command::Ssh { cluster, output } => (
+            announced("Each manager is logging in to each host", hosts(&managers, &cluster)).await,
+            output,
+        ),
         Command::Replication { cluster, lag, output } => {
-            (replication(&managers, &cluster, lag).await.map(|found| vec![found]), output)
+            let asked = replication(&managers, &cluster, lag);
+            (announced("Checking the servers", asked).await.map(|found| vec![found]), output)
         }
     };
     let found = found.map_err(unknown)?;

@@ -18,7 +18,7 @@ use crate::{
         pb::{Document, HardenRequest, JobKind, admin_client::AdminClient},
         text::safe,
     },
-    cli::waits::POLL,
+    cli::waits::{POLL, announced},
 };
 
 /// So many requests in a row wait for a server that is not reached. A new leader has not probed it yet, and a
@@ -102,10 +102,10 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         Output::Table => println!("{line}"),
         Output::Json => eprintln!("{line}"),
     };
-    let (mut answer, mut found) = look(reach, &args.cluster, FIRST_ROUNDS, |it| {
+    let first = look(reach, &args.cluster, FIRST_ROUNDS, |it| {
         it.unreached().next().is_none() && it.servers.iter().any(|it| it.is_primary)
-    })
-    .await?;
+    });
+    let (mut answer, mut found) = announced("Checking the servers and their hosts", first).await?;
     let (applies, gtids) = (args.apply && !args.dry_run, args.gtids || found.is_quorum());
     let asks = applies && !args.yes && args.output == Output::Table && stdin().is_terminal();
     let mut is_complete = true;
@@ -135,14 +135,17 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         job::confirm(false, &args.cluster, "make these changes on")?;
     }
     if applies {
-        let last = job.follow(job::end(job.start().await?, say)?, say, |_| None).await?;
+        let started = announced("Planning the changes", job.start()).await?;
+        let last = job.follow(job::end(started, say)?, say, |_| None).await?;
         is_complete = last.error.is_none();
         // The primary counts a replica twice for a moment after the change of its account.
         let rounds = if is_complete && found.applicable > 0 { LAST_ROUNDS } else { 0 };
-        (answer, found) = look(reach, &args.cluster, rounds, HardenDocument::is_all_there).await?;
+        let again = look(reach, &args.cluster, rounds, HardenDocument::is_all_there);
+        (answer, found) = announced("Checking the result", again).await?;
         if found.is_all_there() {
             // The changes are complete, so a failed request for the status must not fail the command.
-            drop(await_probes(reach, &args.cluster).await);
+            let probed = await_probes(reach, &args.cluster);
+            drop(announced("Waiting until the managers have tried the new settings", probed).await);
         }
     }
     match args.output {

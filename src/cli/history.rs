@@ -6,6 +6,7 @@ use super::{
     Done, Failure, Output,
     reach::{Managers, Reach, caller, read},
     stored,
+    waits::announced,
 };
 use crate::api::{
     document::{FORMAT, HistoryDocument, ReportDocument},
@@ -37,7 +38,8 @@ pub struct Args {
 
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let managers = reach.managers()?;
-    let mut reports = list(&managers, &args.cluster.unwrap_or_default()).await?;
+    let cluster = args.cluster.unwrap_or_default();
+    let mut reports = announced("Reading the reports", list(&managers, &cluster)).await?;
     reports.sort_by_key(|it| std::cmp::Reverse(it.opened_wall_ms));
     match args.output {
         Output::Table => print!("{}", text::history(&reports)),

@@ -8,6 +8,7 @@ use super::{
     print::{self, Paint},
     reach::{Reach, caller, read, tell},
     rolling,
+    waits::announced,
 };
 use crate::api::{
     document::PlanDocument,
@@ -94,7 +95,11 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
         long_s: None,
     };
     if args.dry_run {
-        return rehearse(reach, ask).await;
+        return announced(
+            "Checking the servers, their hosts and their sessions",
+            rehearse(reach, ask),
+        )
+        .await;
     }
     if !args.yes {
         if !stdin().is_terminal() {

@@ -21,7 +21,7 @@ use crate::{
         mysql::{PasswordFault, privilege::Purpose, quote},
         secrets::Secrets,
     },
-    cli::Failure,
+    cli::{Failure, waits::announce},
     config::writer::{self, nest, table},
 };
 
@@ -152,6 +152,7 @@ pub(super) async fn create(
             administrator.condition()
         ))
     };
+    announce(&format!("Checking the accounts on {host}"));
     if let Administrator::Ssh(ssh) = administrator {
         ssh.check(host)?;
     }

@@ -17,7 +17,7 @@ use crate::{
         script::{Script, script},
         shell::quote,
     },
-    cli::Failure,
+    cli::{Failure, waits::announce},
 };
 
 /// Prints the unit of the mysqld with `$pid_file`, and the host's IPv4 networks. A unit with another
@@ -130,6 +130,7 @@ impl Ssh {
                 user = self.user()
             ))
         };
+        announce(&format!("Checking the host {name} over SSH"));
         let script = format!("pid_file={}{KEY_TYPES}{PROBE}", quote(pid_file));
         let printed = self.script_as_root(name, &script).map_err(failed)?;
         let settings = run(self.ssh().args(["-G", "--", name]), "").map_err(failed)?;
@@ -203,6 +204,7 @@ impl Ssh {
             ));
         }
         for (at, host) in hosts.iter().enumerate() {
+            announce(&format!("Adding the managers' key on {}", host.name));
             self.authorize_on(&host.name, public, &BTreeSet::new()).map_err(|why| {
                 let done =
                     hosts[..at].iter().map(|it| format!(" The unused key stays on {}.", it.name));

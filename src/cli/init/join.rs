@@ -30,6 +30,7 @@ use crate::{
         print::{self, Paint},
         reach::Reach,
         stored,
+        waits::announce,
     },
     config,
     tls::{self, TlsFiles},
@@ -220,6 +221,7 @@ fn systemctl(words: &[&str]) -> Result<String, String> {
 
 /// A unit that has failed would go on trying, and could take its port from another program later.
 fn enable(unit: &str, program: &str) -> Result<(), Failure> {
+    announce(&format!("Starting the unit {unit}"));
     let was_enabled = systemctl(&["is-enabled", "--quiet", unit]).is_ok();
     systemctl(&["enable", "--now", unit]).map_err(|why| {
         if !was_enabled {
@@ -316,6 +318,7 @@ async fn watch(reach: &Reach, definition: &ClusterDefinition) -> Done {
     if !stored::has_cluster(reach, name).await? {
         apply(reach, definition).await?;
     }
+    announce("Waiting until the managers have found the primary and checked the servers");
     let mut until = Instant::now() + ADOPTION;
     loop {
         let status = stored::group_status(&reach.managers()?, name).await;
