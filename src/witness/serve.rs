@@ -243,8 +243,7 @@ async fn send(client: &mut Downstream, shelf: &Arc<Shelf>, has: GtidSet) -> Resu
     let (mut format, mut queued) = (shelf.format.clone(), 0);
     for segment in &shelf.segments[first..] {
         let (path, length, has) = (segment.path(&shelf.dir), segment.bytes, has.clone());
-        let from =
-            segment.marks.iter().rfind(|(_, before)| is_held(before)).map_or(0, |(at, _)| *at);
+        let from = segment.start_for(&has);
         let file = tokio::fs::File::open(&path).await?;
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let counted = shelf.clone();

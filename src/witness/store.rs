@@ -39,6 +39,8 @@ const MAGIC: u64 = 4;
 const LARGEST_FILE: u64 = 64 << 20;
 /// The distance between two [`Segment::marks`].
 const MARK: u64 = 1 << 20;
+/// How many of the newest files keep their marks. A candidate that needs an older file has far more to fetch than to search.
+const MARKED_FILES: usize = 2;
 /// A replica may lose its last commits in a power cut, so a file stays for this long after every replica has executed it.
 const GRACE: Duration = Duration::from_secs(60);
 
@@ -76,7 +78,7 @@ pub(crate) struct Segment {
     /// Its durable length.
     #[serde(skip)]
     pub(crate) bytes: u64,
-    /// Offsets between transactions, each with the transactions before it.
+    /// Offsets between transactions, each with this file's transactions before it.
     #[serde(skip)]
     pub(crate) marks: Vec<(u64, GtidSet)>,
     #[serde(skip)]
@@ -86,6 +88,13 @@ pub(crate) struct Segment {
 impl Segment {
     pub(crate) fn path(&self, dir: &Path) -> PathBuf {
         dir.join(format!("binlog.{:06}", self.number))
+    }
+
+    /// The last known offset before which a server with these transactions lacks nothing.
+    pub(crate) fn start_for(&self, has: &GtidSet) -> u64 {
+        let is_held = |set: &GtidSet| set.beyond(has).is_empty();
+        let mark = self.marks.iter().rfind(|(_, before)| is_held(before));
+        mark.filter(|_| is_held(&self.previous)).map_or(0, |(at, _)| *at)
     }
 }
 
@@ -323,7 +332,8 @@ impl Store {
         synced.iter().for_each(|gtid| events::add(&mut self.received, gtid));
         segment.bytes = tail.committed;
         if segment.bytes >= segment.marks.last().map_or(0, |(at, _)| *at) + MARK {
-            segment.marks.push((segment.bytes, self.received.clone()));
+            let own = self.received.minus(&segment.previous);
+            segment.marks.push((segment.bytes, own));
         }
         Ok(())
     }
@@ -442,6 +452,9 @@ impl Store {
                 last.closed_at = Some(last.bytes);
             }
             record.segments.push(segment);
+            if let Some(older) = record.segments.iter_mut().nth_back(MARKED_FILES) {
+                older.marks = Vec::new();
+            }
         })?;
         self.tail = Some(Tail::new(file, format, bytes));
         Ok(())

@@ -252,6 +252,48 @@ fn files_stay_for_a_replica_until_the_limit_is_reached() {
     assert_eq!((holding.purged, holding.received), (up_to(14), up_to(20)));
 }
 
+/// A copy with two transactions of 1 MiB in each closed file. Each transaction was synced by itself.
+fn copy_of_megabytes(dir: &Path, count: usize) -> Store {
+    let (mut store, primary) = (begin(dir, 8 << 20), Primary::with(count, 1 << 20));
+    let (mut stream, mut at) = (Stream::new(true), 0);
+    for (end, _) in &primary.ends {
+        stream.push(&primary.sent[at..*end], &mut store).unwrap();
+        store.sync().unwrap();
+        at = *end;
+    }
+    store
+}
+
+#[test]
+fn only_the_two_newest_files_keep_marks_and_those_name_no_earlier_transaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = copy_of_megabytes(dir.path(), 7);
+    let segments = store.record.segments.iter();
+    let counts: Vec<Vec<u64>> =
+        segments.map(|it| it.marks.iter().map(|(_, before)| before.count()).collect()).collect();
+    assert_eq!(counts, [vec![], vec![], vec![1_u64, 2], vec![1]]);
+}
+
+#[test]
+fn search_from_a_mark_finds_the_same_transactions_as_one_of_the_whole_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = copy_of_megabytes(dir.path(), 5);
+    let with_gap = up_to(5).minus(&GtidSet::run(UUID, 3, 3));
+    for has in [up_to(1), up_to(2), up_to(3), up_to(5), with_gap] {
+        for segment in &store.record.segments {
+            let path = segment.path(&store.dir);
+            let search = |from: u64| {
+                crate::store::missing(&path, from..segment.bytes, &has, &Default::default())
+                    .unwrap()
+                    .1
+            };
+            assert_eq!(search(segment.start_for(&has)), search(0), "{has}");
+        }
+    }
+    let middle = &store.record.segments[1];
+    assert_eq!(middle.start_for(&up_to(3)), middle.marks[0].0);
+}
+
 #[test]
 fn event_that_claims_four_gigabytes_is_refused_with_its_packet() {
     let (dir, mut primary) = (tempfile::tempdir().unwrap(), Primary::with(2, 40));
