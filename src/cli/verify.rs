@@ -17,7 +17,7 @@ use crate::api::{
 ///
 /// The leader reads each table in small chunks while the applications write. It takes no row lock,
 /// and changes no server. The pass goes on if you end this command; the same command follows it again.
-/// A replica with other rows is promoted last. A clean pass ends every doubt about a replica's rows.
+/// A replica with other rows is promoted only with --to. A clean pass ends every doubt about a replica's rows.
 #[derive(Debug, clap::Args)]
 #[command(
     verbatim_doc_comment,

@@ -63,9 +63,11 @@ fn replica_that_has_skipped_a_transaction_is_not_promoted_and_its_rebuild_ends_t
     drift(&db3, "DELETE FROM app.orders WHERE id = 1");
     assert_eq!(verify(&group, &["--server", "db3", "--table", "app.orders"]).0, 4);
     println!("{}", String::from_utf8_lossy(&group.cli("client", &["status"]).unwrap().stdout));
-    let is_at_risk =
-        |it: &Value| it["protection"]["level"] == "at_risk" && it["forecasts"][0]["to"].is_string();
-    group.wait_cluster("the risk", SOON, is_at_risk).unwrap();
+    let is_refused = |it: &Value| {
+        let forecast = &it["forecasts"][0];
+        forecast["to"].is_null() && forecast.to_string().contains("its rows differ")
+    };
+    group.wait_cluster("the forecast of a refusal", SOON, is_refused).unwrap();
     drift(&db3, "INSERT INTO app.orders VALUES (1, 'paid')");
     assert_eq!(verify(&group, &["--table", "app.orders", "--server", "db3"]).0, 0);
 

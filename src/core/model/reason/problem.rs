@@ -897,7 +897,7 @@ codes! {
             None => format!("{server} differs from the primary in {objects}"),
         },
         cause: "`conclave verify` has found other rows. A skipped transaction or a change without the binlog does that. \
-            The comparison cannot tell which server is right. A replica with other rows is promoted last, is no donor, and \
+            The comparison cannot tell which server is right. A replica with other rows is promoted only with `--to`, is no donor, and \
             gets no readers.",
         remedy: match doubted {
             Some(it) if it == server => now(Verify, "Another server may have rows that SERVER lacks. {} lists them.")

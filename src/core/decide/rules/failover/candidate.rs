@@ -291,6 +291,9 @@ fn exclusions(candidate: &Candidate<'_>, sets: &Sets<'_>) -> Vec<String> {
     against.extend(received.and_then(|own| no_log_updates::gap(cluster, own, sets.to_be_had)));
     against.extend(readers(cluster, name, sets.received));
     against.extend(behind_filters(case, name));
+    if !is_wanted && fitness::of(case, name).has_other_rows() {
+        against.push(format!("{} (--to overrides this)", MissingRows::OtherRows.sentence()));
+    }
     let must_stay = candidate.policy().stay_in_zone && !is_wanted;
     against.extend(candidate.other_zone().filter(|_| must_stay).map(|(its, primarys)| {
         format!("it is in zone {its}, and stay_in_zone keeps the primary in zone {primarys} (--to overrides this)")

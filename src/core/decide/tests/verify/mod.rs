@@ -117,10 +117,14 @@ fn differing_replica_is_promoted_last_gets_no_readers_and_can_be_rebuilt() {
 }
 
 #[test]
-fn failover_goes_on_at_risk_if_all_replicas_differ() {
+fn only_an_operator_promotes_a_replica_whose_rows_differ() {
     let group = passed(group(), &[(2, rows()), (3, Found::Missing)]);
     assert!(is_at_risk(&view(&group, healthy())));
-    assert!(ranking(&bereft_view(&group), None)[0].against.is_empty());
+    let why = "conclave verify has found that its rows differ (--to overrides this)";
+    let unasked = ranking(&bereft_view(&group), None);
+    assert_eq!(Vec::from_iter(unasked.iter().map(|it| it.against.concat())), [why; 2]);
+    let asked = ranking(&bereft_view(&group), Some(3)).remove(0);
+    assert_eq!((asked.server, asked.against.len()), (name(3), 0));
 }
 
 #[test]
