@@ -62,11 +62,12 @@ fn elect(group: &mut Group, errant: &[u64]) -> Election {
 }
 
 #[test]
-fn best_errant_replica_is_promoted_if_none_is_clean_and_in_quorum_mode_only_if_it_changed_no_row() {
-    assert_eq!(refusals(&dead(&group(Mode::Quorum, 3), &[2, 3])), ["gate.no_candidate"]);
+fn best_errant_replica_is_promoted_if_none_is_clean_and_outside_best_effort_only_if_it_changed_no_row()
+ {
     for mode in [Mode::Quorum, Mode::Fenced, Mode::BestEffort] {
         let mut group = group(mode, 3);
-        if mode == Mode::Quorum {
+        if mode != Mode::BestEffort {
+            assert_eq!(refusals(&dead(&group, &[2, 3])), ["gate.no_candidate"]);
             group.cluster_mut().members.get_mut(&name(2)).unwrap().traits.harmless =
                 Some(run(2, 1));
         }
@@ -128,7 +129,7 @@ fn policy_refuses_to_promote_an_errant_replica() {
 
 #[test]
 fn purged_errant_transactions_rule_a_candidate_out_only_where_its_commits_need_ackers() {
-    for (mode, expected) in [(Mode::Quorum, &["gate.no_candidate"][..]), (Mode::Fenced, &[])] {
+    for (mode, expected) in [(Mode::Quorum, &["gate.no_candidate"][..]), (Mode::BestEffort, &[])] {
         let mut view = dead(&group(mode, 3), &[2, 3]);
         for server in [2, 3] {
             let facts = ServerFacts {

@@ -318,7 +318,7 @@ fn sorted(mut rows: Vec<(Score, Ranked)>) -> Vec<Ranked> {
 }
 
 /// Rules out the servers with errant transactions if a clean one is eligible. Outside mode `quorum` an operator
-/// may still ask for one, and in that mode for the [`rescue::sole_holder`]. In mode `quorum` only an operator can have
+/// may still ask for one, and in that mode for the [`rescue::sole_holder`]. Outside mode `best_effort` only an operator can have
 /// errant row changes replayed on the other servers.
 fn prefer_clean(
     case: Case<'_>,
@@ -345,7 +345,7 @@ fn prefer_clean(
         let has_clean = are_in_doubt.iter().any(|is_in_doubt| !is_in_doubt || !is_whole);
         if has_clean && (!is_wanted || keeps_every_write && !is_needed) {
             ranked.against.push(sentence);
-        } else if keeps_every_write
+        } else if case.cluster.definition.mode != crate::model::Mode::BestEffort
             && !is_wanted
             && errant::may_change_rows(case, &ranked.server, own)
         {

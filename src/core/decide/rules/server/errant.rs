@@ -1,8 +1,8 @@
 //! Which errant transactions a failover or switchover tolerates.
 //!
 //! A clean replica is always promoted first. Without one, a replica with errant transactions is promoted, and its
-//! replicas execute them. In mode `quorum` that needs an operator's request, unless these transactions change no row.
-//! Such a replica acknowledges commits there only if the clean ones are too few.
+//! replicas execute them. Outside mode `best_effort` that needs an operator's request, unless these transactions change no row.
+//! In mode `quorum` such a replica acknowledges commits only if the clean ones are too few.
 //! That keeps the promise: coverage counts the transactions that an acker has received, whatever else it has.
 
 use std::collections::{BTreeMap, BTreeSet};
