@@ -1,10 +1,13 @@
 //! `conclave group export` and `conclave group rebuild`.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 use conclave_core::{
     model::{ClusterDefinition, Epoch},
-    state::{Inheritance, Shared},
+    state::{AccessChange, Inheritance, Shared},
 };
 
 use super::{
@@ -13,6 +16,7 @@ use super::{
     reach::{Reach, caller, read, tell},
     stored,
     takeover::take_over,
+    token,
 };
 use crate::{
     api::{
@@ -75,9 +79,9 @@ pub(super) async fn export(reach: &Reach, file: PathBuf) -> Done {
 
 pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     let Args { files, members, anyway } = args;
-    let mut lost = Vec::new();
+    let (mut lost, mut revoked) = (Vec::new(), BTreeMap::new());
     for file in &files {
-        lost.extend(clusters(file)?);
+        lost.extend(clusters(file, &mut revoked)?);
     }
     let addresses: Vec<String> = members.iter().map(|member| member.address.clone()).collect();
     let reach = &reach.with_managers(addresses);
@@ -94,6 +98,18 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
             left.push(name.as_str());
         }
     }
+    // A failure here must not keep a cluster without managers.
+    for (sha256, name) in revoked {
+        let shown = safe(&name).to_string();
+        let change = AccessChange::RevokeCertificate { name, sha256 };
+        match token::send(reach, Some(change), false).await {
+            Ok(_) => println!("a certificate of {shown} stays revoked"),
+            Err(failure) => {
+                println!("a certificate of {shown} is NOT revoked: {}", safe(failure.text()));
+                left.push("the revocation of a certificate");
+            }
+        }
+    }
     match left.is_empty() {
         true => Ok(0),
         false => Err(Failure::refused(format!(
@@ -103,8 +119,8 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     }
 }
 
-/// The clusters of an export, or the one that a definition is about.
-fn clusters(file: &Path) -> Result<Vec<Lost>, Failure> {
+/// The clusters of an export, or the one that a definition is about. Adds the export's revoked certificates to `revoked`.
+fn clusters(file: &Path, revoked: &mut BTreeMap<String, String>) -> Result<Vec<Lost>, Failure> {
     if file.extension().is_some_and(|kind| kind == "toml") {
         let definition = config::cluster::load(file).map_err(Failure::refused)?;
         return Ok(vec![Lost { definition, inheritance: None, epoch: 0 }]);
@@ -113,6 +129,7 @@ fn clusters(file: &Path) -> Result<Vec<Lost>, Failure> {
     let text =
         input::read_strict(file, Limit::Export).map_err(|error| wrong(input::reason(&error)))?;
     let export = Export::parse(&text).map_err(wrong)?;
+    revoked.extend(export.state.access.revoked.clone());
     let age_ms =
         crate::clock::wall_ms().saturating_sub(export.wall_ms).saturating_sub(CLOCK_ERROR_MS);
     let clusters = export.state.clusters.into_values().map(Shared::into_inner);
@@ -185,24 +202,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clusters_are_read_from_exports_and_definitions() {
+    fn clusters_and_revocations_are_read_from_exports_and_definitions() {
+        let mut revoked = BTreeMap::new();
         let definition = config::cluster::load(Path::new("deploy/samples/app1.toml")).unwrap();
         let wanted = vec![Lost { definition, inheritance: None, epoch: 0 }];
-        assert_eq!(clusters(Path::new("deploy/samples/app1.toml")).ok(), Some(wanted));
+        assert_eq!(
+            clusters(Path::new("deploy/samples/app1.toml"), &mut revoked).ok(),
+            Some(wanted)
+        );
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("conclave.json");
         let mut state = crate::api::scene::Story::adopted().group;
         for cluster in state.clusters.values_mut() {
             cluster.epoch = conclave_core::model::Epoch(7);
         }
+        state.access.revoked.insert("ab".repeat(32), "bob".into());
         let (group, managers) = ("b7".into(), Default::default());
         let export =
             Export { format: Export::FORMAT, group, manager: 1, wall_ms: 0, managers, state };
         std::fs::write(&file, serde_json::to_string(&export).unwrap()).unwrap();
-        let found = clusters(&file).unwrap_or_default();
+        let found = clusters(&file, &mut revoked).unwrap_or_default();
+        assert_eq!(revoked, BTreeMap::from([("ab".repeat(32), "bob".to_owned())]));
         assert_eq!(found.iter().map(|lost| lost.epoch).collect::<Vec<_>>(), [7]);
         std::fs::write(&file, "{}").unwrap();
-        let failure = clusters(&file).unwrap_err();
+        let failure = clusters(&file, &mut revoked).unwrap_err();
         assert!(
             failure.text().contains("not a file from `conclave group export`"),
             "{}",

@@ -154,7 +154,7 @@ pub(super) async fn revoke(
         .await
 }
 
-async fn send(
+pub(super) async fn send(
     reach: &Reach,
     change: Option<AccessChange>,
     of_manager: bool,
