@@ -12,8 +12,6 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use conclave_core::model::Agent;
-
 use super::Told;
 
 const IPMI_AGENTS: [&str; 7] = [
@@ -46,17 +44,18 @@ const SNMP_DIR: &str = "CONCLAVE_SNMP_DIR";
 const PLACEHOLDER: &str = "CONCLAVE_HIDDEN";
 
 /// Takes the secrets that the agent would give to its tool out of `secrets`. Returns the options that replace them.
+/// `script` is the text of a wrapper, or of an agent's copy. It counts as each agent that it names outside its comments.
 pub(super) fn divert(
-    agent: &Agent,
+    (name, script): (&str, &str),
     secrets: &mut Vec<(String, String)>,
     told: &mut Told,
 ) -> Result<Vec<(String, String)>, String> {
-    let name = agent.name.as_str();
-    // A wrapper of an agent may have any name.
+    let code = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let words = code.flat_map(|line| line.split(|it: char| !it.is_alphanumeric() && it != '_'));
+    let names: Vec<&str> = words.filter(|it| it.starts_with("fenc")).chain([name]).collect();
     let has = |key: &str| secrets.iter().any(|(own, _)| own.replace('-', "_") == key);
-    let is_ipmi = IPMI_AGENTS.contains(&name) || has("hexadecimal_kg");
-    let is_snmp = name.ends_with("_snmp")
-        || SNMP_AGENTS.contains(&name)
+    let is_ipmi = names.iter().any(|it| IPMI_AGENTS.contains(it)) || has("hexadecimal_kg");
+    let is_snmp = names.iter().any(|it| it.ends_with("_snmp") || SNMP_AGENTS.contains(it))
         || has("community")
         || has("snmp_priv_passwd");
     // This path stays valid when an upgrade replaces the program's file.
@@ -162,12 +161,9 @@ mod tests {
 
     /// The options that the agent gets, and the tool that its arguments then start.
     fn start(name: &str, secrets: &[(&str, &str)], arguments: &str) -> (String, Command, Told) {
-        let (options, sections) = Default::default();
-        let agent =
-            Agent { name: name.into(), options, secrets: sections, deadline_ms: Agent::DEADLINE };
         let mut secrets = secrets.iter().map(|it| (it.0.into(), it.1.into())).collect();
         let mut told = Told::default();
-        let options = divert(&agent, &mut secrets, &mut told).unwrap();
+        let options = divert((name, ""), &mut secrets, &mut told).unwrap();
         assert_eq!(secrets, []);
         let variable = |name: &str| {
             told.environment.iter().find(|it| it.0 == name).map(|it| OsString::from(&it.1))
@@ -184,6 +180,18 @@ mod tests {
         assert_eq!(Vec::from_iter(tool.get_args()), ["-K", "-H", "a", "-E", "chassis"]);
         assert_eq!(Vec::from_iter(tool.get_envs().filter_map(|it| it.1)), ["hunter2", "kg"]);
         assert_eq!([kg("6b0067"), kg("6b6"), kg("kg")], [None, None, None]);
+    }
+
+    #[test]
+    fn wrapper_under_another_name_gets_no_password_that_its_agent_would_show() {
+        let gets_password = |script: &str| {
+            let mut secrets = vec![("password".to_owned(), "hunter2".to_owned())];
+            divert(("fence_rack", script), &mut secrets, &mut Told::default()).unwrap();
+            !secrets.is_empty()
+        };
+        assert!(!gets_password("#!/bin/sh\nexec /usr/sbin/fence_ipmilan"));
+        assert!(!gets_password("from fencing_snmp import FencingSnmp"));
+        assert!(gets_password("# Replaces fence_ipmilan.\nexec fence_ilo4_ssh"));
     }
 
     #[test]

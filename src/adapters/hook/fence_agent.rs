@@ -144,7 +144,9 @@ impl HookPort {
             secrets.push((key.clone(), value.to_owned()));
             told.secrets.push(secret);
         }
-        let replacing = agent_tool::divert(agent, &mut secrets, &mut told)?;
+        let script = std::fs::read_to_string(self.dir.join(&agent.name)).unwrap_or_default();
+        let replacing =
+            agent_tool::divert((agent.name.as_str(), script.as_str()), &mut secrets, &mut told)?;
         input.extend(secrets.iter().chain(&replacing).map(|(key, value)| line(key, value)));
         told.input = Some((input + &line("action", action)).into());
         Ok(told)
