@@ -71,11 +71,14 @@ pub(in crate::api) fn rejoin(
             .map(|it| super::verify::removed_by_copy(&it.compared))
             .unwrap_or_default()
             .into_iter()
-            .chain(
-                plan.overwrites
-                    .iter()
-                    .map(|why| format!("all old data of {server}, because {why}")),
-            )
+            .chain(match &plan.overwrites {
+                Some(why) => Some(format!("all old data of {server}, because {why}")),
+                None => plan.may_overwrite.then(|| {
+                    format!(
+                        "all old data of {server}, if its host turns out to have no place for it"
+                    )
+                }),
+            })
             .collect(),
         steps: plan.steps.iter().map(sentence::planned).collect(),
     }

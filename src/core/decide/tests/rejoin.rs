@@ -117,6 +117,8 @@ fn only_discard_all_overwrites_a_server_without_room_or_without_ssh() {
         assert!(all.refusals.is_empty() && all.overwrites.is_some(), "{all:?}");
     }
     assert_eq!(asked(&view_of(&quarantined(0), returned()), Discard::All).overwrites, None);
+    let may_overwrite = |it| asked(&view_of(&quarantined(0), returned()), it).may_overwrite;
+    assert_eq!([Discard::Proved, Discard::All].map(may_overwrite), [false, true]);
 }
 
 /// The leader is lost between the fence and the start. The server has no service.

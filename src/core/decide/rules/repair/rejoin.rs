@@ -41,8 +41,10 @@ pub struct Plan {
     pub extra: GtidSet,
     /// The steps.
     pub steps: Vec<Planned>,
-    /// Why the copy would overwrite the server's data; `None`: that data would stay.
+    /// Why the copy would overwrite the server's data; `None`: the managers know no such cause.
     pub overwrites: Option<String>,
+    /// Whether the copy would overwrite that data for a cause that only the host knows.
+    pub may_overwrite: bool,
 }
 
 impl Plan {
@@ -194,7 +196,8 @@ pub fn plan(view: &View, name: &ClusterName, server: &ServerName, discard: Disca
         _ => None,
     });
     let copies = goals.iter().any(|it| matches!(it, StepKind::Rebuild { .. }));
-    // With `--discard-all`, a cause that only the host knows lets the copy overwrite too.
+    out.may_overwrite =
+        copies && discard == Discard::All && traits::copier(case, server) != Ok(Copier::Backup);
     out.refusals.extend(match discard {
         Discard::All => privileged_writers(case, server).filter(|_| copies),
         Discard::Nothing | Discard::Proved => {
