@@ -100,7 +100,7 @@ pub(super) async fn run(reach: &Reach, args: Args) -> Done {
     }
     // A failure here must not keep a cluster without managers.
     for (sha256, name) in revoked {
-        let shown = safe(&name).to_string();
+        let shown = safe(&name);
         let change = AccessChange::RevokeCertificate { name, sha256 };
         match token::send(reach, Some(change), false).await {
             Ok(_) => println!("a certificate of {shown} stays revoked"),

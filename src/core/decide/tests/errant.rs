@@ -62,8 +62,7 @@ fn elect(group: &mut Group, errant: &[u64]) -> Election {
 }
 
 #[test]
-fn best_errant_replica_is_promoted_if_none_is_clean_and_outside_best_effort_only_if_it_changed_no_row()
- {
+fn errant_row_changes_spread_by_themselves_only_in_best_effort_mode() {
     for mode in [Mode::Quorum, Mode::Fenced, Mode::BestEffort] {
         let mut group = group(mode, 3);
         if mode != Mode::BestEffort {

@@ -77,7 +77,7 @@ policy! {
     /// The same limit in bytes of binlog.
     max_loss_bytes: Option<u64> = None, format 1;
     /// `"tolerate"` promotes a replica with [errant transactions](../operating/errant.md) if no clean one is eligible.
-    /// In `quorum` mode, errant transactions that may change rows need `--to`.
+    /// Outside `best_effort` mode, errant transactions that may change rows need `--to`.
     /// `"refuse"` neither promotes nor repoints it.
     errant: ErrantPolicy = ErrantPolicy::Tolerate, format 10;
     /// A replica that has applied this many bytes less than another has received, or that is a binlog file behind, is
