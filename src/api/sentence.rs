@@ -130,7 +130,7 @@ pub fn evidence(evidence: &Evidence) -> String {
 pub fn hearing(hearing: &Hearing) -> String {
     match hearing {
         Hearing::Hears { age } => format!("received from the primary {age} ago"),
-        Hearing::Silent { age } => format!("received nothing from the primary for {age}"),
+        Hearing::Silent { age } => format!("received nothing new from the primary for {age}"),
         Hearing::Disconnected => "is disconnected from the primary".into(),
         Hearing::NotListening => "is not replicating from the primary".into(),
         Hearing::Unknown => "could not be checked".into(),

@@ -64,7 +64,7 @@ pub enum Hearing {
         /// Age of the last movement.
         age: Micros,
     },
-    /// The receiver is on, but nothing moved for this long.
+    /// The receiver is on, but nothing moved for this long. In a vote, it may also be catching up with older events.
     Silent {
         /// Age of the last movement.
         age: Micros,

@@ -93,7 +93,7 @@ impl Observer {
         Ballot {
             answer,
             evidence,
-            hearing: watch.hearing(&state.definition, primary, now),
+            hearing: watch.signs_of_life(&state.definition, primary, now),
             vouched: seen.vouched.iter().filter(is_fresh).cloned().collect(),
             is_restarted: facts
                 .is_some_and(|it| member::is_closed_by_restart((state, seen), it, now)),
@@ -168,7 +168,7 @@ impl Observer {
     pub fn is_heard(&self, state: &ClusterState, now: Mono) -> bool {
         let watch = self.clusters.get(&state.definition.name);
         watch.zip(state.primary()).is_some_and(|(watch, primary)| {
-            let hearing = watch.hearing(&state.definition, primary, now);
+            let hearing = watch.signs_of_life(&state.definition, primary, now);
             hearing.values().any(|heard| matches!(heard, Hearing::Hears { .. }))
         })
     }

@@ -15,16 +15,19 @@ use crate::{
     decide::{
         ClusterView,
         rules::{
-            detection::{hear::Tracker, suspect::PingHistory},
+            detection::{
+                hear::{End, Tracker},
+                suspect::PingHistory,
+            },
             server::{ackers::Attendance, harden, member, vouch::Vouches},
         },
         view::{FRESH, WitnessProbe},
     },
     model::{
-        AccountChange, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot, FailoverId,
-        GtidSet, Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome, Receiver,
-        Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, StepRecord, Tally,
-        rewind::RewindTask,
+        AccountChange, Applier, Attempt, Ballot, Boot, ClusterDefinition, CountedBallot,
+        FailoverId, GtidSet, Hearing, ManagerId, MhaScript, Micros, Mono, Observation, Outcome,
+        Receiver, Route, ServerDefinition, ServerFacts, ServerName, StepId, StepKind, StepRecord,
+        Tally, rewind::RewindTask,
     },
     state::ClusterState,
 };
@@ -38,6 +41,8 @@ pub(super) struct Watch {
     /// The pings of the primary of that name.
     pub(super) pings: Option<(ServerName, PingHistory)>,
     trackers: BTreeMap<ServerName, Tracker>,
+    /// When the first probe ended that showed each witness without its connection to the primary.
+    disconnected: BTreeMap<ServerName, Mono>,
     pub(super) vouches: Vouches,
     attendance: Attendance,
     catch_up: CatchUp,
@@ -265,6 +270,10 @@ impl Watch {
         self.view.tried(Route::Witness(name.clone()), probe.seen.is_ok(), now);
         if let Ok(facts) = &probe.seen {
             surplus::record_witness(&mut self.view, name, facts);
+            match facts.copy.as_ref().is_some_and(|it| it.is_connected) {
+                true => _ = self.disconnected.remove(name),
+                false => _ = self.disconnected.entry(name.clone()).or_insert(now),
+            }
         }
         self.view.note_witness_position(name, &probe);
         let before = self.view.witnesses.insert(name.clone(), probe.clone());
@@ -338,6 +347,7 @@ impl Watch {
     /// Drops the probes of the witnesses that have left the record.
     fn forget_witnesses(&mut self, state: &ClusterState) {
         self.view.witnesses.retain(|name, _| state.witnesses.contains_key(name));
+        self.disconnected.retain(|name, _| state.witnesses.contains_key(name));
         self.view.lost.retain(|route, _| !matches!(route, Route::Witness(name) if !state.witnesses.contains_key(name)));
     }
 
@@ -406,6 +416,78 @@ impl Watch {
             (server.name.clone(), heard.unwrap_or(Hearing::Unknown))
         };
         definition.servers.iter().filter(|server| server.name != *primary).map(judge).collect()
+    }
+
+    /// [`Self::hearing`] for a vote. While this manager's pings fail, a replica that only catches up with what the primary
+    /// had sent before counts as silent. Repairs use the plain hearing, because such a receiver works.
+    pub(super) fn signs_of_life(
+        &self,
+        definition: &ClusterDefinition,
+        primary: &ServerName,
+        now: Mono,
+    ) -> BTreeMap<ServerName, Hearing> {
+        let mut hearing = self.hearing(definition, primary, now);
+        let pings =
+            self.pings.as_ref().filter(|(name, it)| name == primary && it.trouble().is_some());
+        let Some(answered) = pings.and_then(|(_, it)| it.answered()) else { return hearing };
+        let mut ends = self.ends_of_replicas(definition, primary, &hearing);
+        ends.extend(self.ends_of_witnesses(primary, now));
+        let only_catches_up = |name: &ServerName| {
+            let (tracker, look) = (self.trackers.get(name)?, self.view.observations.get(name)?);
+            let link = look.seen.as_ref().ok()?.replica.as_ref()?;
+            Some(ends.iter().any(|end| tracker.only_catches_up((link, look.at), end, answered)))
+        };
+        for (name, heard) in &mut hearing {
+            if matches!(heard, Hearing::Hears { .. }) && only_catches_up(name) == Some(true) {
+                *heard = Hearing::Silent { age: now.since(answered) };
+            }
+        }
+        hearing
+    }
+
+    /// The ends of the replicas that have lost the primary, or that a failover has stopped. A failover discards the slow
+    /// replica's buffer, so only replicas count that can pass their transactions on.
+    fn ends_of_replicas(
+        &self,
+        definition: &ClusterDefinition,
+        primary: &ServerName,
+        hearing: &BTreeMap<ServerName, Hearing>,
+    ) -> Vec<End<'_>> {
+        let mut ends = Vec::new();
+        for (name, heard) in hearing {
+            let has_ended = match heard {
+                Hearing::Disconnected | Hearing::Silent { .. } => true,
+                Hearing::NotListening => self.has_open_attempt(),
+                Hearing::Hears { .. } | Hearing::Unknown => false,
+            };
+            let facts =
+                self.view.answer_if_up(name).filter(|it| it.log_bin && it.log_replica_updates);
+            let Some(link) = facts.and_then(|it| it.replica.as_ref()) else { continue };
+            let is_donor =
+                link.applier == Applier::On && link.delay_seconds == 0 && link.filters.is_empty();
+            if has_ended
+                && is_donor
+                && definition.server(primary).is_some_and(|it| link.follows(it))
+            {
+                ends.extend(
+                    self.trackers.get(name).and_then(|it| it.end(link, &definition.policy)),
+                );
+            }
+        }
+        ends
+    }
+
+    /// The ends of the witnesses that have lost the primary.
+    fn ends_of_witnesses(&self, primary: &ServerName, now: Mono) -> Vec<End<'_>> {
+        let mut ends = Vec::new();
+        for (name, since) in &self.disconnected {
+            let copy = self.view.witness(name, now).and_then(|it| it.copy.as_ref());
+            if let Some(copy) = copy.filter(|it| it.is_complete && it.source.primary == *primary) {
+                let (source, position) = (copy.source.identity.as_str(), &copy.position);
+                ends.push(End { source, position, sent_by: *since, lost_by: *since });
+            }
+        }
+        ends
     }
 
     /// Notes the accounts that a new definition or a repair task changes. Every manager reads that from the replicated

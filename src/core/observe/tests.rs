@@ -1,5 +1,6 @@
 mod accounts;
 mod applier;
+mod hearing;
 mod hold;
 mod interference;
 mod surplus;

@@ -25,6 +25,8 @@ pub struct Config {
     pub apply_delay: Micros,
     /// The time for receiving one transaction; zero: no limit.
     pub receive_delay: Micros,
+    /// Its socket holds all that a dead source has logged, and its receiver notices the death only after that.
+    pub has_large_socket_buffer: bool,
     /// Its next transaction reaches no replica before this time.
     pub sends_large_until: Micros,
     /// The time that its next start takes.

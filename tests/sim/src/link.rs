@@ -271,7 +271,9 @@ impl Thread {
             if now >= silence {
                 return;
             }
-            if !is_alive {
+            let is_buffered =
+                !is_quiet && ctx.world().servers[self.me].config.has_large_socket_buffer;
+            if !is_alive && !is_buffered {
                 // The kernel of the source closes the connection, if it can say so.
                 ctx.travel(there, here, silence).await;
                 return;

@@ -202,8 +202,20 @@ fn is_heard(world: &World, ix: Ix) -> bool {
                 && is_near
                 && reached
                 && replica.is_serving()
+                && !only_catches_up(world, replica.ix, ix)
                 && world.network.talk(hosts.0, hosts.1)
         })
+}
+
+/// The replica is behind another one that is cut off from their source. It moves as it would after the source's death.
+fn only_catches_up(world: &World, replica: Ix, source: Ix) -> bool {
+    let read = world.servers[replica].link.as_ref().map_or(0, |link| link.read);
+    world.servers.iter().any(|other| {
+        let Some(link) = &other.link else { return false };
+        let is_cut =
+            link.wire.is_none() || !world.network.talk(Node::Host(source), Node::Host(other.ix));
+        link.source == world.servers[source].address && link.read > read && is_cut
+    })
 }
 
 impl Invariant for TwoKeys {

@@ -31,6 +31,7 @@ mod routine;
 mod search;
 mod second;
 mod silence;
+mod slow_receiver;
 mod step;
 mod switchover;
 mod unattended;
