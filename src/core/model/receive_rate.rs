@@ -18,6 +18,8 @@ pub struct ReceiveRate {
     bytes: u64,
     span: Micros,
     behind_for: Micros,
+    /// For how long the position has not moved.
+    still_for: Micros,
 }
 
 impl ReceiveRate {
@@ -35,7 +37,16 @@ impl ReceiveRate {
             self.bytes += bytes_between(&before, read_to);
             self.span = self.span.plus(at.since(then));
             self.behind_for = self.behind_for.plus(at.since(then));
+            self.still_for = match before == *read_to {
+                true => self.still_for.plus(at.since(then)),
+                false => Micros(0),
+            };
         }
+    }
+
+    /// Whether the receiver still moves, so that its rate tells how fast it can receive.
+    pub(crate) fn is_moving(&self) -> bool {
+        self.still_for < ENOUGH
     }
 
     /// The time until the receiver has caught up. The sizes of earlier files are unknown, so a receiver in an earlier file

@@ -5,8 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Epoch, Family, GtidSet, LogPoint, Millis, PromotionRule, ServerDefinition, ServerName, Token,
-    gtid::server_identity,
+    Epoch, Family, GtidSet, LogPoint, Millis, PromotionRule, ServerDefinition, ServerFacts,
+    ServerName, Token, gtid::server_identity,
 };
 
 /// A `[[witness]]` section of a cluster file.
@@ -224,6 +224,25 @@ impl WitnessCopy {
             && self.is_connected
             && (self.has_peer || !self.is_paired)
             && (&*self.source.host, self.source.port) == (host, port)
+    }
+
+    /// About how many bytes of this copy a server lacks. Positions tell that within one file of the primary's binlog. The
+    /// sizes of its earlier files are unknown, so the missing transactions then count with the copy's average size.
+    pub(crate) fn bytes_beyond(&self, server: &ServerFacts) -> u64 {
+        let Holding { received, purged } = &self.holding;
+        let missing = received.beyond(&server.received()).about();
+        if missing == 0 {
+            return 0;
+        }
+        let share =
+            self.bytes.saturating_mul(missing) / received.beyond(purged).about().max(missing);
+        let link = server.replica.as_ref().filter(|it| it.source_uuid == self.source.identity);
+        match link.map(|it| &it.read_to) {
+            Some(at) if at.file == self.position.file => {
+                self.position.position.saturating_sub(at.position)
+            }
+            Some(_) | None => share,
+        }
     }
 
     pub fn has_fault(&self, kind: WitnessFaultKind) -> bool {

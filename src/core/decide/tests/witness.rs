@@ -332,6 +332,28 @@ fn slow_witness_has_its_lag_also_between_its_probes() {
 }
 
 #[test]
+fn forecast_of_a_fetch_follows_the_missing_bytes_and_not_the_time() {
+    let forecast = |file: &str, bytes: u64| {
+        let mut view = with_witnesses(&admitted(), &[(2, holding(2, 16)), (3, holding(2, 16))]);
+        for probe in seen(&mut view).witnesses.values_mut() {
+            let copy = probe.seen.as_mut().unwrap().copy.as_mut().unwrap();
+            (copy.position, copy.bytes) =
+                (LogPoint { file: file.into(), position: 200_000_157 }, bytes);
+        }
+        let at = |position| LogPoint { file: "binlog.000003".into(), position };
+        let rate = seen(&mut view).receive_rates.entry(name(2)).or_default();
+        for ms in [72_000, 0] {
+            rate.record(NOW.minus(Millis(ms)), &at(157), &at(900));
+        }
+        rules::status::forecast::list(&view, &"app1".into()).remove(0).catch_up_ms
+    };
+    assert_eq!(forecast("binlog.000003", 2_000_000_000), Millis(10_000));
+    // db2 lacks 7 of the copy's 14 transactions.
+    assert_eq!(forecast("binlog.000005", 2_000_000_000), Millis(50_000));
+    assert_eq!(forecast("binlog.000005", 4_000_000_000), Millis(100_000));
+}
+
+#[test]
 fn failover_of_two_servers_needs_two_witnesses_with_the_copies_on_record() {
     let (group, both) = (admitted(), [(2, holding(2, 12)), (3, holding(2, 11))]);
     let mut view = with_witnesses(&group, &both);

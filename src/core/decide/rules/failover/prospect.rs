@@ -191,8 +191,11 @@ pub(crate) fn delays(case: Case<'_>, field: &candidate::Field, fault: Fault) -> 
         server: server.clone(),
         is_applier: true,
     };
-    let receiver =
-        Delay { ms: backlog::of_receiver(case, &server, &all), server, is_applier: false };
+    let ms = match all.beyond(&field.target).is_empty() {
+        true => backlog::of_receiver(case, &server, &all),
+        false => backlog::of_fetch(case, &server, &all),
+    };
+    let receiver = Delay { ms, server, is_applier: false };
     // The candidate applies while it receives.
     let own = if receiver.ms > applier.ms { receiver } else { applier };
     [own]

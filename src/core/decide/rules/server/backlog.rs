@@ -9,6 +9,9 @@ use std::collections::BTreeSet;
 /// Transactions per second that are assumed for a replica whose speed was not measured.
 const USUAL_RATE: u64 = 1_000;
 
+/// Bytes per millisecond that are assumed for a fetch from a witness. A loaded machine fetched and applied 2 GB in 100 s.
+const FETCH_RATE: u64 = 20_000;
+
 /// Smaller differences between two estimates do not decide between candidates.
 pub const PRECISION: Millis = Millis(250);
 
@@ -66,6 +69,23 @@ pub(crate) fn of_receiver(case: Case<'_>, server: &ServerName, all: &GtidSet) ->
         .filter(|_| lacks)
         .map(ReceiveRate::time_left)
         .unwrap_or_default()
+}
+
+/// The time that a candidate needs to fetch its missing transactions from a witness. A receiver that stands still tells
+/// nothing about that, and one that moves may be slower than the assumed rate.
+pub(crate) fn of_fetch(case: Case<'_>, server: &ServerName, all: &GtidSet) -> Millis {
+    let Some(facts) = case.facts(server) else { return Millis(0) };
+    let copies = case
+        .cluster
+        .witnesses
+        .keys()
+        .filter_map(|it| case.seen.witness(it, case.view.now)?.copy.as_ref());
+    let needed = copies.filter(|it| it.holding.received.beyond(all).is_empty());
+    let by_size = Millis(needed.map(|it| it.bytes_beyond(facts)).max().unwrap_or(0) / FETCH_RATE);
+    match case.seen.receive_rates.get(server).is_some_and(ReceiveRate::is_moving) {
+        true => by_size.max(of_receiver(case, server, all)),
+        false => by_size,
+    }
 }
 
 /// The last of `acks` ackers to catch up with a new primary, the time that it needs for that, and whether its applier
