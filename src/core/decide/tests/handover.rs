@@ -138,6 +138,23 @@ fn attempt_that_stands_still_for_want_of_a_way_is_handed_over_with_the_lead() {
 }
 
 #[test]
+fn candidate_that_pauses_in_a_long_recovery_is_no_reason_to_hand_over() {
+    let hands_over = |worked: u64, lost: u64| {
+        let group = Group::elected();
+        let mut view = view(&group, bereft());
+        seen(&mut view).tally = Some(tally(group.cluster().epoch, [crate::model::Answer::Down; 3]));
+        seen(&mut view).opened_at = Some(NOW.minus(Millis(worked + lost)));
+        seen(&mut view).progress_at = NOW.minus(Millis(lost));
+        lose(&mut view, server(2), lost);
+        tells(&mut view, 3, &[server(2), server(3)]);
+        handover::next(&view).is_some()
+    };
+    assert!(!hands_over(60_000, 9_999));
+    assert!(hands_over(60_000, 10_000));
+    assert!(hands_over(100, 1_500));
+}
+
+#[test]
 fn while_all_is_calm_a_way_has_to_be_lost_for_long() {
     let mut view = view(&Group::adopted(), healthy());
     seen(&mut view).tally = Some(tally(crate::model::Epoch(0), [crate::model::Answer::Up; 3]));

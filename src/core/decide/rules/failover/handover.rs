@@ -20,7 +20,9 @@ use crate::{
         case::Case,
         view::{ClusterView, Move, View},
     },
-    model::{Attempt, ClusterName, ManagerId, Micros, Mono, Refusal, Route, ServerName, StepKind},
+    model::{
+        Attempt, ClusterName, ManagerId, Micros, Mono, Refusal, Route, ServerName, Stage, StepKind,
+    },
     state::ClusterState,
 };
 
@@ -52,8 +54,10 @@ pub fn next(view: &View) -> Option<Move> {
     }
     let (ways, patience) = wanted(view)?;
     let is_lost = |(cluster, route): &&(ClusterName, Route)| {
-        let since = view.clusters.get(cluster).and_then(|seen| seen.lost.get(route));
-        since.is_some_and(|since| view.now.since(*since) >= patience)
+        let Some(case) = Case::of(view, cluster) else { return false };
+        let since = case.seen.lost.get(route);
+        since
+            .is_some_and(|since| view.now.since(*since) >= patience.max(grace(case, route, *since)))
     };
     let here: Ways = ways.iter().filter(is_lost).cloned().collect();
     let others = view.voters.iter().filter(|manager| **manager != view.me);
@@ -62,6 +66,23 @@ pub fn next(view: &View) -> Option<Move> {
     let won: Vec<String> = here.difference(&there).map(|(_, route)| told(route)).collect();
     let why = format!("the new leader can reach {}, and this manager cannot", won.join(", "));
     (weight(&there) < weight(&here)).then_some(Move::HandOver { to, why })
+}
+
+/// For how long a candidate that was lost at `since` may only be busy. The commit of a large transaction delays every
+/// manager's probes, and the others' votes still list the server for seconds. A new leader would begin the step again.
+/// The wait is as long as the failover had run until then, so a short failover stays short.
+fn grace(case: Case<'_>, route: &Route, since: Mono) -> Micros {
+    let is_catching_up = case.cluster.attempt.as_ref().is_some_and(|attempt| {
+        matches!(&attempt.stage, Stage::Recover { election } if *route == Route::Server(election.candidate.clone()))
+            && attempt.opening.cause.switchover().is_none()
+    });
+    let began = case.seen.opened_at.unwrap_or(case.view.leads_since);
+    // Another leader must have time left before this one undoes the attempt.
+    let budget = Micros::from(case.cluster.definition.policy.progress_budget_ms);
+    match is_catching_up {
+        true => since.since(began).min(CALM).min(Micros(budget.0 / 3)),
+        false => Micros(0),
+    }
 }
 
 /// Another manager reaches a server or a host that this one has lost. Without such a cluster, leadership stays here.
