@@ -44,6 +44,9 @@ fn made(dir: &Path, kind: Kind) -> Opened {
 }
 
 fn opened(dir: &Path) -> Opened {
+    if dir.join("LOCK").exists() {
+        settle(dir);
+    }
     open(dir).expect("the store opens")
 }
 

@@ -24,7 +24,8 @@ fn stays_protected(group: &Group<'_>, what: &str, is_so: impl Fn(&serde_json::Va
         // A probe may fail on a loaded machine.
         let are_reached =
             it["servers"].as_array().unwrap().iter().all(|it| it["is_reached"] == true);
-        assert!(!are_reached || it["forecasts"][0]["to"].is_string(), "{it:#}");
+        let forecast = &it["forecasts"][0];
+        assert!(!are_reached || forecast["to"].is_string(), "{what}: {forecast}\n{it:#}");
         is_so(it)
     };
     group.wait_cluster(what, SOON, is_so).unwrap();
