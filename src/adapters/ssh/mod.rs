@@ -170,6 +170,8 @@ impl SshPort {
         deadline: Mono,
     ) -> Result<(), PortError> {
         let target = target(place)?;
+        let slot = self.shared.slot(target);
+        let _turn = slot.standing_by.lock().await;
         let (login, _) = self.shared.login(target, deadline).await?;
         match timeout(SystemClock.left(deadline), login.stand_by(&target.user, wait)).await {
             Ok(opened) => opened,

@@ -29,6 +29,8 @@ use crate::{clock::SystemClock, contain::Unpoisoned};
 const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 /// A step also tries a new login if the standing session does not open a channel in this time.
 const STANDING_LIMIT: Duration = Duration::from_millis(500);
+/// A step waits so long for a shell that is being opened for it.
+const STANDBY_WAIT: Duration = Duration::from_millis(200);
 
 /// What a manager has of one host.
 #[derive(Default)]
@@ -36,6 +38,8 @@ pub(super) struct Slot {
     session: Mutex<Option<Arc<Login>>>,
     /// Locked during a login, so that other tasks wait for its session.
     opening: tokio::sync::Mutex<()>,
+    /// Locked while a shell is opened in advance, so that a step does not open a second one.
+    pub(super) standing_by: tokio::sync::Mutex<()>,
     pub(super) new_logins: Mutex<NewLogins>,
 }
 
@@ -102,6 +106,8 @@ impl Shared {
         target: &SshTarget,
         deadline: Mono,
     ) -> Result<(Arc<Login>, Channel), PortError> {
+        let slot = self.slot(target);
+        drop(timeout(STANDBY_WAIT, slot.standing_by.lock()).await);
         let found = self.login(target, deadline).await?;
         if let Some(shell) = found.0.take_standby() {
             return Ok((found.0, shell));

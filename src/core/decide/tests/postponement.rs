@@ -4,7 +4,7 @@ use super::{bereft_view, freezing, parts, seen, short};
 use crate::{
     decide::{Move, View, case::Case, rules::failover::progress},
     fixture::*,
-    model::{Evidence, HookDefinition, HookEvent, Micros, Millis, Mode, Term},
+    model::{Evidence, HookDefinition, HookEvent, Micros, Millis, Mode, ServerFacts, Term},
     state::GroupState,
 };
 
@@ -143,7 +143,7 @@ fn fence_begins_when_the_old_primarys_binlog_is_needed() {
 fn fence_follows_the_vip_and_the_repoint_stage_follows_the_fence() {
     let mut group = connected();
     let moves = |group: &Group| short(&next(&promoting_view(group, 350)));
-    assert_eq!(moves(&group), ["run open_for_writes db2"]);
+    assert_eq!(moves(&group), ["run open_for_writes db2", "run take_vip db2"]);
     group.meet("open_for_writes", &run(1, 9));
     assert_eq!(moves(&group), ["run take_vip db2"]);
     let Move::Run { order } = &next(&promoting_view(&group, 350))[0] else { panic!("no step") };
@@ -155,6 +155,33 @@ fn fence_follows_the_vip_and_the_repoint_stage_follows_the_fence() {
     assert_eq!(moves(&group), ["run fence db1"]);
     group.meet("fence", &run(1, 9));
     assert!(matches!(&next(&promoting_view(&group, 350))[..], [Move::Propose { .. }]));
+}
+
+#[test]
+fn vip_moves_beside_the_ackers_login_and_the_fence_waits_for_the_opening() {
+    let mut group = unfenced(refusing(Group::passed(), 2));
+    let moves = |group: &Group| short(&next(&promoting_view(group, 350)));
+    assert_eq!(moves(&group), ["run detach db2", "run follow db3", "run take_vip db2"]);
+    ["detach", "take_vip"].into_iter().for_each(|code| group.meet(code, &run(1, 9)));
+    assert_eq!(moves(&group), ["run follow db3"]);
+    group.meet("follow", &run(1, 9));
+    assert_eq!(moves(&group), ["run open_for_writes db2"]);
+    group.meet("open_for_writes", &run(1, 9));
+    assert_eq!(moves(&group), ["run fence db1"]);
+}
+
+#[test]
+fn vip_waits_for_the_opening_where_a_client_could_write_before_it() {
+    let group = connected();
+    let takes_vip = |facts| {
+        let mut view = promoting_view(&group, 350);
+        seen(&mut view).observations.insert(name(2), look(2, facts));
+        short(&next(&view)).contains(&"run take_vip db2".to_owned())
+    };
+    let candidate = || replica_facts(2, 1, run(1, 9));
+    assert!(takes_vip(candidate()));
+    assert!(!takes_vip(of_mariadb(candidate())));
+    assert!(!takes_vip(ServerFacts { super_read_only: false, ..candidate() }));
 }
 
 #[test]

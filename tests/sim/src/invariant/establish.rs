@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_core::{
-    model::{Epoch, LastAckerPolicy, Mode, StepKind, Token},
+    decide::rules::failover::postponement::is_refusing_a_majority,
+    model::{Cause, Epoch, LastAckerPolicy, Mode, StepKind, Token},
     ports::{RemoteCommand, SqlAction},
     state::ClusterState,
 };
@@ -74,8 +75,8 @@ impl Invariant for Establish {
                     )),
                 }
             }
-            Event::RemoteActing { token, command: RemoteCommand::TakeVip { .. }, .. } => {
-                publishes(cluster, *token)
+            Event::RemoteActing { host, token, command: RemoteCommand::TakeVip { .. } } => {
+                publishes(cluster, *token, world.servers[*host].config.is_mariadb)
             }
             Event::Locked { .. }
             | Event::Acting { .. }
@@ -156,7 +157,7 @@ fn is_harmless(world: &World, cluster: &ClusterState, ix: Ix, token: Token) -> R
 }
 
 /// Within an attempt; a repair task publishes a primary that is in force.
-fn publishes(cluster: &ClusterState, token: Token) -> Result<(), String> {
+fn publishes(cluster: &ClusterState, token: Token, is_mariadb: bool) -> Result<(), String> {
     let Some(attempt) = &cluster.attempt else { return Ok(()) };
     let is_open = attempt
         .steps
@@ -165,7 +166,13 @@ fn publishes(cluster: &ClusterState, token: Token) -> Result<(), String> {
     let is_left = attempt.opening.leaves_read_only && attempt.stage.point_of_no_return().is_some();
     // A primary that is closed as planned answers nobody: its address may lead on before that.
     let is_closed = attempt.closed().is_some() && attempt.stage.point_of_no_return().is_some();
-    match is_open || is_left || is_closed || token.epoch != attempt.epoch() {
+    // After a crash of mysqld, `super_read_only` refuses every write on the candidate until its commits wait.
+    let refuses_writes = attempt.mode == Mode::Quorum
+        && attempt.opening.cause == Cause::PrimaryDown
+        && is_refusing_a_majority(&attempt.opening.tally)
+        && attempt.stage.point_of_no_return().is_some()
+        && !is_mariadb;
+    match is_open || is_left || is_closed || refuses_writes || token.epoch != attempt.epoch() {
         true => Ok(()),
         false => Err(format!("{} is published before it is open", attempt.id)),
     }

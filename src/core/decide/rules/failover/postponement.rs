@@ -1,5 +1,5 @@
 //! Decides when a fence waits. The fence of a mysqld that may be alive is withheld until the point of no return. The fence
-//! of a dead mysqld is postponed until the writer VIP has moved.
+//! of a dead mysqld is postponed until the new primary has the writer VIP and is writable.
 //!
 //! The fence removes the VIP from the old primary's host. While no host has the VIP, a connection attempt gets no answer,
 //! and Linux repeats it only after a second. A host that keeps the VIP refuses the attempt at once. In `quorum` mode the
@@ -67,9 +67,11 @@ pub fn is_in_effect(case: Case<'_>, attempt: &Attempt) -> bool {
     let Some(opened) = seen.opened_at else { return false };
     let look = seen.observations.get(&attempt.old_primary);
     let answers = look.is_some_and(|look| look.at >= opened && look.seen.is_ok());
+    let is_opening = |step: &&StepRecord| matches!(step.goal, StepKind::OpenForWrites { .. });
+    let is_open = attempt.steps.iter().filter(is_opening).all(|step| step.met().is_some());
     let ends_it = |step: &StepRecord| match step.goal {
         StepKind::Fence { .. } => !step.runs.is_empty() || seen.running.contains_key(&step.id),
-        StepKind::TakeVip { .. } => step.outcome().is_some(),
+        StepKind::TakeVip { .. } if is_open => step.outcome().is_some(),
         _ => step.has_failed(),
     };
     view.now.since(opened).plus(attempt.opening.detected_us) < LONGEST

@@ -158,7 +158,7 @@ fn writer_steps(
     else {
         return Vec::new();
     };
-    // The candidate of a switchover takes the address before it is writable, and may have been replaced since.
+    // A candidate may take the address before it is writable, and may have been replaced since.
     let primaries = cluster.primary_terms.iter().map(|primary_term| &primary_term.primary);
     let replaced = primaries.filter(|name| cluster.was_replaced(name));
     let holders =

@@ -1,5 +1,5 @@
 //! The promote stage, after the point of no return. The candidate goes through the phases of [`Phase`], and
-//! then the cluster's address is published.
+//! the writer VIP moves after them or beside them.
 
 use super::Driver;
 use crate::{
@@ -61,7 +61,7 @@ impl Promotion<'_> {
         steps.extend(driver.cuts().filter(|_| self.may_cut_clients(is_open)));
         steps.extend(self.semi_sync_steps().filter(|_| phase >= Phase::EnableSemiSync));
         steps.extend(self.opens().filter(|_| phase == Phase::MakeWritable));
-        steps.extend(self.publications().filter(|_| is_open || self.is_handover()));
+        steps.extend(self.publications().filter(|_| is_open || self.may_publish_early()));
         steps.extend(driver.drops().filter(|_| self.is_published() && self.are_clients_cut()));
 
         let mut moves = self.repeats(phase);
@@ -134,6 +134,16 @@ impl Promotion<'_> {
     /// The old primary is read-only and alive, as in a switchover.
     fn is_handover(&self) -> bool {
         self.driver.attempt.closed().is_some()
+    }
+
+    /// Whether the VIP may move before the candidate is writable. Clients then log in while the ackers do. In a failover
+    /// only `super_read_only` keeps a privileged client from a commit that waits for no acker.
+    fn may_publish_early(&self) -> bool {
+        let facts = self.driver.case().facts(&self.election.candidate);
+        self.is_handover()
+            || self.driver.is_fence_postponed()
+                && !self.driver.attempt.opening.leaves_read_only
+                && facts.is_some_and(|it| it.has_super_read_only() && it.super_read_only)
     }
 
     /// A read-only old primary sends nothing, so the candidate can forget it after becoming writable. Without
