@@ -67,8 +67,9 @@ pub(crate) fn script(command: &RemoteCommand) -> String {
             let agent =
                 address_agent::definitions(vip).map(|it| format!("{it}{}", address_agent::START));
             format!(
-                "{}asks={asks}\n{}{FIND_DEVICE}{TAKE_VIP}",
+                "{}asks={asks}\nroute={}\n{}{FIND_DEVICE}{TAKE_VIP}",
                 parameters(vip),
+                quote(&direct_route(vip).unwrap_or_default()),
                 agent.unwrap_or_default()
             )
         }
@@ -169,6 +170,15 @@ fn parameters(vip: &Vip) -> String {
         vip.prefix,
         quote(&vip.interface)
     )
+}
+
+/// The destination, the gateway and the mask of the direct route to an IPv4 VIP's network, as in `/proc/net/route` of a
+/// little-endian host.
+fn direct_route(vip: &Vip) -> Option<String> {
+    let address: std::net::Ipv4Addr = vip.address.parse().ok()?;
+    let mask = u32::MAX.checked_shl(32_u32.checked_sub(u32::from(vip.prefix))?)?;
+    let network = u32::from(address) & mask;
+    Some(format!("{:08X} 00000000 {:08X}", network.swap_bytes(), mask.swap_bytes()))
 }
 
 /// The `echo` of dash reads a backslash in a path as an escape. This one prints its arguments as they are.

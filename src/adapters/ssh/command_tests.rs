@@ -188,6 +188,27 @@ fn address_is_announced_no_more_once_a_shell_stands_by() {
 }
 
 #[test]
+fn address_is_added_by_the_first_process_if_its_interface_has_the_direct_route() {
+    let first_call = |route: &str| {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        std::fs::write(path("route"), route).unwrap();
+        let vip = Vip { prefix: 24, ..vip("10.0.0.100") };
+        let script = script(&RemoteCommand::TakeVip { vip, is_handed_over: true });
+        let script = script.replace("/proc/net/route", &path("route"));
+        let ip = format!("ip() {{ echo \"$*\" >>{}; }}\nPATH=/nowhere\n", path("calls"));
+        Command::new("sh").args(["-c", &format!("{ip}{script}")]).output().unwrap();
+        std::fs::read_to_string(path("calls")).unwrap().lines().next().unwrap().to_owned()
+    };
+    let route =
+        |link, gateway| format!("{link}\t0000000A\t{gateway}\t0001\t0\t0\t0\t00FFFFFF\t0\n");
+    assert_eq!(first_call(&route("eth1", "00000000")), "addr add 10.0.0.100/24 dev eth1");
+    for other in [route("eth0", "00000000"), route("eth1", "0101000A")] {
+        assert_eq!(first_call(&other), "-o addr show to 10.0.0.100/24");
+    }
+}
+
+#[test]
 fn directory_without_data_says_nothing_of_a_server_that_may_run_elsewhere() {
     let dir = tempfile::tempdir().unwrap();
     let script = is_down(&dir.path().display().to_string());

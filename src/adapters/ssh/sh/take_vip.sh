@@ -1,5 +1,13 @@
 # shellcheck shell=sh disable=SC2154,SC2016,SC2086
-[ -n "${agent:-}" ] || find_device
+# The usual case needs no process before the address is added. A host may have a very long table of routes.
+is_on_link() {
+  left=32
+  while [ $((left -= 1)) -gt 0 ] && read -r link network gateway _ _ _ _ mask _; do
+    [ "$link $network $gateway $mask" != "$device $route" ] || return 0
+  done </proc/net/route
+  return 1
+}
+[ -n "${agent:-}" ] || is_on_link 2>/dev/null || find_device
 case $address in
   *:*) announcer=ndptool flags='nodad preferred_lft 0' asks=
     request='ndptool -t na -U -i "$1" -T "$2" send' reply=$request ;;
