@@ -539,7 +539,7 @@ impl Shared {
             (idle.eye.grace, idle.eye.is_stretched) = (grace, is_stretched);
             (idle.eye.is_awaited, idle.eye.is_periodic) = (is_awaited, is_periodic);
             let first = if is_patient { deadline } else { standing_deadline(&target, deadline) };
-            let seen = idle.eye.watch(&mut idle.wire, sight, first).await;
+            let seen = idle.eye.watch(&mut idle.wire, (sight, is_periodic), first).await;
             (idle.eye.grace, idle.eye.is_stretched) = (Micros(0), false);
             (idle.eye.is_awaited, idle.eye.is_periodic) = (false, false);
             if seen.is_ok() || !idle.wire.is_broken() {
@@ -556,7 +556,7 @@ impl Shared {
         let opened = Wire::open(&target, deadline).await;
         let mut wire = opened
             .map_err(|fault: Fault| fault.not_done(&format!("connect to {}", target.label)))?;
-        let seen = eye.watch(&mut wire, sight, deadline).await;
+        let seen = eye.watch(&mut wire, (sight, is_periodic), deadline).await;
         let facts = seen.map_err(|fault| fault.not_done(&wanted()))?;
         self.put_idle(place, wire, eye);
         Ok(facts)

@@ -191,7 +191,7 @@ impl Eye {
     pub(super) async fn watch(
         &mut self,
         wire: &mut Wire,
-        sight: Sight,
+        (sight, is_periodic): (Sight, bool),
         deadline: Mono,
     ) -> Result<ServerFacts, Fault> {
         let mut facts = self.see(wire, sight, deadline).await?;
@@ -201,7 +201,10 @@ impl Eye {
         }
         facts.conditions.started_at = wire.started_at;
         self.note_purge(wire, (&mut facts, sight), deadline).await?;
-        self.note_applier_error(wire, &mut facts, deadline).await?;
+        // Clients wait for a step's brief probe, which often follows a `START REPLICA`. No step needs the error log.
+        if sight == Sight::Whole || is_periodic {
+            self.note_applier_error(wire, &mut facts, deadline).await?;
+        }
         if sight == Sight::Whole {
             neighbours::note_connected(wire, &mut facts, deadline).await?;
         }
