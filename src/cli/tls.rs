@@ -69,7 +69,7 @@ pub struct Wanted {
     /// An operator. The audit log records this name
     #[arg(long = "operator", value_name = "NAME")]
     operators: Vec<String>,
-    /// The role of the operators' certificates [default: admin for tls init, operator for tls add]
+    /// The role of the operators' certificates [default: admin]
     #[arg(long, requires = "operators", value_parser = super::token::role())]
     role: Option<Role>,
     /// The guard of a server. Its certificate can only ask for that server's lease
@@ -140,7 +140,6 @@ fn make(is_new: bool, Wanted { dir, named, operators, role, guards, proxies }: W
         addresses,
         rights: None,
     });
-    let role = role.or((!is_new).then_some(Role::Operator));
     let operators = operators.into_iter().map(|name| Subject {
         name,
         addresses: Vec::new(),
@@ -167,29 +166,4 @@ fn make(is_new: bool, Wanted { dir, named, operators, role, guards, proxies }: W
         dir.join("ca.key").display()
     );
     Ok(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn added_operator_is_an_admin_only_on_request() {
-        let dir = tempfile::tempdir().unwrap();
-        assert!(tls::init_for(dir.path(), &[]).is_ok());
-        let rights = |name: &str, role: Option<Role>| {
-            let wanted = Wanted {
-                dir: dir.path().to_owned(),
-                named: Vec::new(),
-                operators: vec![name.to_owned()],
-                role,
-                guards: Vec::new(),
-                proxies: Vec::new(),
-            };
-            assert!(make(false, wanted).is_ok());
-            Holder::of_file(&dir.path().join(format!("{name}.pem"))).ok().map(|it| it.rights)
-        };
-        assert_eq!(rights("bob", None), Some(Rights::Role(Role::Operator)));
-        assert_eq!(rights("ann", Some(Role::Admin)), Some(Rights::Role(Role::Admin)));
-    }
 }
