@@ -76,11 +76,7 @@ fn main() -> anyhow::Result<()> {
     let policy = vec!["heal = true".into()];
     let group =
         Group::start_all(&lab, GroupSpec { policy, log_level, ..GroupSpec::new(&args.program) })?;
-    let hosts: Vec<String> = lab.servers().iter().map(Host::name).chain(group.names()).collect();
-    // A packet is delayed as it leaves a host, and as it enters one.
-    for host in hosts.iter().filter(|_| args.round_trip_ms > 0) {
-        lab.delay(host, args.round_trip_ms / 4)?;
-    }
+    lab.delay_round_trips(args.round_trip_ms)?;
 
     let crowd = sizes::crowd(&client, &db1, args.connections)?;
     settle(&group)?;

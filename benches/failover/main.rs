@@ -3,7 +3,8 @@
 //!
 //! `cargo bench --bench failover -- --runs 20 --fault kill --json kill.json`
 //!
-//! Faults: `kill` (SIGKILL to mysqld), `stop` (SIGSTOP), `poweroff` (the primary's host), `leader`
+//! Faults: `kill` (SIGKILL to mysqld), `abort` (SIGABRT, as in a crash of mysqld's own), `stop` (SIGSTOP),
+//! `poweroff` (the primary's host), `leader`
 //! (primary and leading manager in the same instant), `midway` (the leader in the middle of the
 //! failover), `backlog` (SIGKILL while both replicas have `--backlog` transactions to apply),
 //! `noise` (no fault: 5 % packet loss, delays of up to 50 ms and pauses of up to 3 s on
@@ -13,6 +14,7 @@
 #![allow(clippy::disallowed_methods)]
 
 mod backlog;
+mod pool;
 
 use std::{
     fs,
@@ -25,7 +27,7 @@ use anyhow::{Context, bail};
 use clap::{Parser, ValueEnum};
 use conclave_lab::{
     Group, GroupSpec, Host, Lab, LabSpec, PORT, Process, Signal, Watchdog, Writer, WriterSpec,
-    lost_acked, now_us,
+    lost_acked, now_us, proxy, sysbench::Sysbench,
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -62,6 +64,18 @@ struct Args {
     /// Megabytes that are added to every server's binlog before each fault.
     #[arg(long, default_value_t = 0)]
     binlog_mb: usize,
+    /// Before each fault, the primary gets a warm buffer pool of so many gigabytes.
+    #[arg(long)]
+    pool_gb: Option<u64>,
+    /// sysbench's `oltp_write_only` runs with so many threads, from 2 s before each fault.
+    #[arg(long)]
+    sysbench: Option<u32>,
+    /// The round trip among servers and managers at each fault, in milliseconds, as a multiple of 4.
+    #[arg(long, default_value_t = 0)]
+    round_trip_ms: u64,
+    /// A second client writes through `conclave proxy`.
+    #[arg(long)]
+    proxy: bool,
     /// The client's connect timeout in milliseconds.
     #[arg(long, default_value_t = 100)]
     connect_ms: u64,
@@ -87,6 +101,7 @@ struct Args {
 #[serde(rename_all = "snake_case")]
 enum Fault {
     Kill,
+    Abort,
     Stop,
     Poweroff,
     Leader,
@@ -100,6 +115,9 @@ enum Fault {
 #[derive(Clone, Debug, Serialize)]
 struct Run {
     total_ms: f64,
+    /// The total for the proxy's client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    proxy_ms: Option<f64>,
     detect_ms: f64,
     verdict_ms: f64,
     freeze_ms: Option<f64>,
@@ -111,6 +129,26 @@ struct Run {
     backlog: Option<u64>,
     from: String,
     to: String,
+}
+
+/// One line with the median of each figure of these runs.
+fn medians(runs: &[Run]) -> String {
+    let median = |name: &str, figure: fn(&Run) -> Option<f64>| {
+        let mut all: Vec<f64> = runs.iter().filter_map(figure).collect();
+        all.sort_by(f64::total_cmp);
+        percentile(&all, 0.50).map(|ms| format!("{name} {ms:.0} ms"))
+    };
+    let figures = [
+        median("VIP", |run| Some(run.total_ms)),
+        median("proxy", |run| run.proxy_ms),
+        median("detect", |run| Some(run.detect_ms)),
+        median("vote", |run| Some(run.verdict_ms)),
+        median("freeze", |run| run.freeze_ms),
+        median("recover", |run| run.recover_ms),
+        median("promote", |run| run.promote_ms),
+        median("publish", |run| run.publish_ms),
+    ];
+    figures.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 #[derive(Serialize)]
@@ -181,6 +219,10 @@ fn run(args: &Args) -> anyhow::Result<()> {
     }
     let mut figures = Figures::total(ours).context("a turn")?;
     figures.against = Figures::total(theirs).map(Box::new);
+    eprintln!("medians of {}: {}", args.program.display(), medians(&figures.runs));
+    if let Some((other, theirs)) = args.against.as_ref().zip(figures.against.as_ref()) {
+        eprintln!("medians of {}: {}", other.display(), medians(&theirs.runs));
+    }
     let text = serde_json::to_string_pretty(&figures)?;
     match &args.json {
         Some(path) => fs::write(path, text).context("write the figures")?,
@@ -194,12 +236,14 @@ fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
+    eprintln!("{}", program.display());
     let has_backlog = args.fault == Fault::Backlog;
     let lab = Lab::up_replicated(if has_backlog {
         LabSpec::with_default_sizes()
     } else {
         LabSpec::default()
     })?;
+    let sysbench = args.sysbench.map(|_| Sysbench::prepare(&lab, 2, 10_000)).transpose()?;
     let mut policy = vec!["last_failover_minutes = 0".to_owned()];
     policy.extend(args.policy.iter().cloned());
     let mode = if args.guards { "fenced" } else { "quorum" }.to_owned();
@@ -207,30 +251,37 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
         GroupSpec { policy, mode, log_level: args.log_level.clone(), ..GroupSpec::new(program) };
     let mut group = Group::start_all(&lab, spec)?;
     let connect_deadline = Duration::from_millis(args.connect_ms);
-    let mut writer = lab.write(&WriterSpec { connect_deadline, ..WriterSpec::default() })?;
-    writer.wait_ok_after(0, SOON)?;
+    let client = WriterSpec { connect_deadline, ..WriterSpec::default() };
+    let mut writers = vec![lab.write(&client)?];
+    let _proxy = args.proxy.then(|| group.proxy(&[])).transpose()?;
+    if args.proxy {
+        writers.push(lab.write(&WriterSpec { address: proxy::WRITER, ..client })?);
+    }
+    await_writes(&mut writers)?;
     let mut runs = Vec::new();
     let mut quietly = Quiet::default();
     match args.fault {
         Fault::Noise | Fault::Idle => quietly = quiet(&lab, &mut group, args)?,
         Fault::Kill
+        | Fault::Abort
         | Fault::Stop
         | Fault::Poweroff
         | Fault::Leader
         | Fault::Midway
         | Fault::Backlog => {
             for number in 1..=args.runs {
-                let run = one(&lab, &mut group, &mut writer, args);
+                let run = one(&lab, &mut group, &mut writers, sysbench.as_ref(), args);
                 let run = run.inspect_err(|_| eprintln!("{}", group.last_words()));
                 let run = run.with_context(|| format!("run {number}"))?;
-                eprintln!("{number:>3}  {:7.0} ms  {} -> {}", run.total_ms, run.from, run.to);
+                let figures = medians(std::slice::from_ref(&run));
+                eprintln!("{number:>3}  {} -> {}  {figures}", run.from, run.to);
                 runs.push(run);
             }
         }
     }
     let cluster = group.wait_healthy(SOON)?;
     let false_failovers = cluster["epoch"].as_u64().unwrap_or(0).saturating_sub(runs.len() as u64);
-    let history = writer.stop()?;
+    let histories = writers.into_iter().map(Writer::stop).collect::<Result<Vec<_>, _>>()?;
     let primary = lab.host(cluster["primary"].as_str().context("a primary")?)?;
     let executed = primary.sql_value("SELECT @@global.gtid_executed")?;
     let mut lost = 0;
@@ -241,7 +292,10 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
         if waited != [["0"]] {
             bail!("{} did not catch up within 180 s: no verdict ({waited:?})", server.name());
         }
-        let missing = lost_acked(&history, &server)?;
+        let mut missing = Vec::new();
+        for history in &histories {
+            missing.extend(lost_acked(history, &server)?);
+        }
         if !missing.is_empty() {
             let (from, to) = (missing[0], missing[missing.len() - 1]);
             let count = missing.len();
@@ -274,41 +328,57 @@ fn fill_binlogs(lab: &Lab, primary: &str, mb: usize) -> anyhow::Result<()> {
     let insert = "INSERT INTO filler.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n \
         WHERE i < 1000) SELECT REPEAT('x', 1000) FROM n;";
     host.sql_within(SOON, &insert.repeat(mb))?;
-    await_replicas(lab, primary)
+    Ok(lab.await_replicas(primary, SOON)?)
 }
 
-/// Waits until each replica has executed the transactions that the primary has now.
-fn await_replicas(lab: &Lab, primary: &str) -> anyhow::Result<()> {
-    let executed = lab.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
-    for server in lab.servers() {
-        server.sql_within(SOON, &format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}')"))?;
+/// Waits until each client has made a new write.
+fn await_writes(writers: &mut [Writer]) -> anyhow::Result<()> {
+    for writer in writers {
+        writer.wait_ok_after(now_us(), SOON)?;
     }
     Ok(())
 }
 
-/// One fault, its failover, and the way back to three healthy servers.
-fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> anyhow::Result<Run> {
+/// One fault, its failover, and the way back to three healthy servers. The first writer uses the VIP.
+fn one(
+    lab: &Lab,
+    group: &mut Group<'_>,
+    writers: &mut [Writer],
+    sysbench: Option<&Sysbench<'_>>,
+    args: &Args,
+) -> anyhow::Result<Run> {
     let fault = args.fault;
+    lab.delay_round_trips(args.round_trip_ms)?;
     let healthy = group.wait_healthy(SOON)?;
     let from = healthy["primary"].as_str().context("a primary")?.to_owned();
     let epoch = healthy["epoch"].as_u64().context("an epoch")?;
     let leader = group.leader()?.context("a leader")?;
-    writer.wait_ok_after(now_us(), SOON)?;
+    let host = lab.host(&from)?;
+    let _pool = args.pool_gb.map(|gigabytes| pool::warm(&host, gigabytes)).transpose()?;
+    if args.pool_gb.is_some() {
+        group.wait_healthy(SOON)?;
+    }
+    await_writes(writers)?;
     // The cluster is healthy before the last primary has caught up. The fault `backlog` measures lagging replicas.
-    await_replicas(lab, &from)?;
+    lab.await_replicas(&from, SOON)?;
     if args.binlog_mb > 0 {
         fill_binlogs(lab, &from, args.binlog_mb)?;
         group.wait_healthy(SOON)?;
     }
     let build = || backlog::build(lab, &from, args.backlog, args.shared_cores);
     let backlog = (fault == Fault::Backlog).then(build).transpose()?;
-    let host = lab.host(&from)?;
+    let load = sysbench.zip(args.sysbench).map(|(it, threads)| it.keep_running(threads, 0));
+    let load = load.transpose()?;
+    if load.is_some() {
+        std::thread::sleep(Duration::from_secs(2));
+    }
     let log = group.log(&leader);
     let before = fs::read_to_string(&log)?.len();
     // Time of the fault: the moment before it is injected.
     let (at, wall) = (now_us(), wall_ms());
     match fault {
         Fault::Kill | Fault::Backlog => host.signal_mysqld(Signal::SIGKILL)?,
+        Fault::Abort => host.signal_mysqld(Signal::SIGABRT)?,
         Fault::Stop => host.signal_mysqld(Signal::SIGSTOP)?,
         Fault::Poweroff => host.power_off()?,
         Fault::Leader => {
@@ -322,9 +392,12 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
         }
         Fault::Noise | Fault::Idle => bail!("no fault to inject"),
     }
-    // Cutting the power takes some ms, in which the old primary may still answer.
-    let first = writer.wait_ok_after(now_us(), SOON)?;
-    let total_ms = (first.completed_us - at) as f64 / 1e3;
+    // The old primary may still answer after `at`, and the new one before the old process has ended.
+    let mut pauses = Vec::new();
+    for writer in writers {
+        pauses.push((writer.wait_ok_elsewhere(&host, at, SOON)?.completed_us - at) as f64 / 1e3);
+    }
+    drop(load);
     if matches!(fault, Fault::Leader | Fault::Midway) {
         group.kill(&leader)?;
         group.start(&leader)?;
@@ -341,13 +414,18 @@ fn one(lab: &Lab, group: &mut Group<'_>, writer: &mut Writer, args: &Args) -> an
         serde_json::from_str(&group.expect("client", &["report", &id, "-o", "json"])?)?;
     match fault {
         Fault::Poweroff => host.power_on(true)?,
-        Fault::Kill | Fault::Leader | Fault::Midway | Fault::Backlog => host.start_mysqld()?,
+        Fault::Kill | Fault::Abort | Fault::Leader | Fault::Midway | Fault::Backlog => {
+            let has_ended = || host.mysqld_pid().is_ok_and(|pid| pid.is_none());
+            conclave_lab::wait("mysqld to end", SOON, Duration::from_millis(20), has_ended);
+            host.start_mysqld()?;
+        }
         // The managers start a mysqld that their fence has killed.
         Fault::Stop | Fault::Noise | Fault::Idle => {}
     }
     let to = report["new_primary"].as_str().context("a new primary")?.to_owned();
     readmit(group, &host, &lab.host(&to)?, &from)?;
-    Ok(Run { backlog, ..parts(&report, wall, total_ms, from, to) })
+    let proxy_ms = pauses.get(1).copied();
+    Ok(Run { backlog, proxy_ms, ..parts(&report, wall, pauses[0], from, to) })
 }
 
 /// A killed primary often has one transaction that nobody received: it is quarantined, and made new
@@ -393,6 +471,7 @@ fn parts(report: &Value, wall: u64, total_ms: f64, from: String, to: String) -> 
     let between = |from: Option<f64>, to: Option<f64>| Some(to? - from?);
     Run {
         total_ms,
+        proxy_ms: None,
         detect_ms: (opened - verdict_ms).max(0.0),
         verdict_ms,
         freeze_ms: at("recover: "),

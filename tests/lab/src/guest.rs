@@ -29,8 +29,9 @@ use crate::keeper::{
 use crate::lab::Files;
 use crate::spec::{Place, Role};
 
-/// How long a host may take to get out of, or into, a state that a signal puts it in.
-const SIGNAL_LIMIT: Duration = Duration::from_secs(5);
+/// How long a host may take to get out of, or into, a state that a signal puts it in. A killed mysqld first
+/// frees all its memory.
+pub(crate) const SIGNAL_LIMIT: Duration = Duration::from_secs(120);
 
 /// A request to a host's init, one JSON line.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -347,7 +348,8 @@ fn await_effect(pid: Pid, signal: Signal, services: &Mutex<Services>) -> Result<
     let until = std::time::Instant::now() + SIGNAL_LIMIT;
     while !is_done() {
         if std::time::Instant::now() > until {
-            return Err(malformed(&format!("send {signal}"), "its effect", "none after 5 s"));
+            let found = format!("none after {SIGNAL_LIMIT:?}");
+            return Err(malformed(&format!("send {signal}"), "its effect", &found));
         }
         thread::sleep(Duration::from_micros(200));
     }

@@ -19,7 +19,7 @@ use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
 use nix::unistd::Pid;
 
 use crate::error::{Context, Error, Result};
-use crate::guest::{Answer, Request};
+use crate::guest::{Answer, Request, SIGNAL_LIMIT};
 use crate::install::run;
 use crate::keeper::{ip_batch, malformed};
 use crate::lab::Shared;
@@ -164,7 +164,7 @@ impl Host {
     pub(crate) fn ask(&self, request: Request) -> Result<Answer> {
         let mut stream = self.connect()?;
         let what = || format!("ask {} for {request:?}", self.place);
-        stream.set_read_timeout(Some(POWER_LIMIT)).context(what)?;
+        stream.set_read_timeout(Some(SIGNAL_LIMIT + POWER_LIMIT)).context(what)?;
         let text = serde_json::to_string(&request).expect("plain data serialises");
         writeln!(stream, "{text}").context(what)?;
         let mut line = String::new();

@@ -354,6 +354,16 @@ impl Lab {
         self.move_vip(WRITER_VIP, primary)
     }
 
+    /// Waits until each server has executed the transactions that `primary` has now.
+    ///
+    /// # Errors
+    /// A server does not answer, or still lacks one after `limit`.
+    pub fn await_replicas(&self, primary: &str, limit: Duration) -> Result<()> {
+        let executed = self.host(primary)?.sql_value("SELECT @@global.gtid_executed")?;
+        let wait = format!("DO WAIT_FOR_EXECUTED_GTID_SET('{executed}')");
+        self.servers().iter().try_for_each(|it| it.sql_within(limit, &wait).map(drop))
+    }
+
     /// Puts an address on one database host and takes it from all others that are on.
     ///
     /// # Errors

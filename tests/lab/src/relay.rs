@@ -29,7 +29,7 @@ use crate::error::{Context, Result};
 use crate::host::Host;
 use crate::keeper::{ip_batch, malformed};
 use crate::lab::{Files, Lab};
-use crate::spec::Place;
+use crate::spec::{Place, Role};
 
 /// The longest delay that makes sense: beyond it, connections break.
 const MAX_MS: u64 = 60_000;
@@ -66,6 +66,18 @@ impl Lab {
         }
         host.namespaces()?;
         if tell(self.files(), &host.name(), &ms.to_string()) { Ok(()) } else { host.plug_relay(ms) }
+    }
+
+    /// Gives the servers and the managers a round trip of `ms`, a multiple of 4. The client's round trips take half of that.
+    /// Zero changes nothing.
+    ///
+    /// # Errors
+    /// As [`Lab::delay`].
+    pub fn delay_round_trips(&self, ms: u64) -> Result<()> {
+        let mut hosts = self.hosts();
+        hosts.retain(|host| ms > 0 && host.place().role != Role::Client);
+        // A packet is delayed as it leaves a host, and as it enters one.
+        hosts.iter().try_for_each(|host| self.delay(&host.name(), ms / 4))
     }
 }
 

@@ -14,7 +14,7 @@ use nix::sys::signal::Signal;
 
 use crate::error::{Context, Error, Result};
 use crate::history::{History, Op, Outcome, Table, first_ok_after};
-use crate::host::Process;
+use crate::host::{Host, Process};
 use crate::keeper::malformed;
 use crate::lab::Lab;
 use crate::spec::WRITER_VIP;
@@ -198,9 +198,25 @@ impl Writer {
     /// # Errors
     /// None came in time, or the client has ended.
     pub fn wait_ok_after(&mut self, us: u64, limit: Duration) -> Result<Op> {
+        self.wait_for(limit, |ops| first_ok_after(ops, us).cloned())
+    }
+
+    /// Waits for the first write that another server than `old` has acknowledged since the time `us`.
+    ///
+    /// # Errors
+    /// As [`Writer::wait_ok_after`].
+    pub fn wait_ok_elsewhere(&mut self, old: &Host, us: u64, limit: Duration) -> Result<Op> {
+        let old = old.place().server_id();
+        self.wait_for(limit, |ops| {
+            let recent = &ops[ops.partition_point(|op| op.completed_us < us)..];
+            recent.iter().find(|op| op.outcome == Outcome::Ok && op.server_id != old).cloned()
+        })
+    }
+
+    fn wait_for(&mut self, limit: Duration, find: impl Fn(&[Op]) -> Option<Op>) -> Result<Op> {
         let until = Instant::now() + limit;
         loop {
-            if let Some(op) = self.first_ok_after(us)? {
+            if let Some(op) = find(self.ops()?) {
                 return Ok(op);
             }
             if Instant::now() > until || !self.process.is_running() {
