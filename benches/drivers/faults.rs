@@ -16,7 +16,7 @@ use super::{SOON, await_workers, ensure_none_lost, median, primary, switch_over}
 const SLEEPS: [&str; 4] = ["0", "0.25", "0.25", "0.25"];
 const WORKERS: usize = 4 * SLEEPS.len();
 
-/// A worker counts as hung if it ends no transaction within this time after the new primary is writable.
+/// A worker counts as hung if it commits no transaction within this time after the new primary is writable.
 const HUNG_MS: u64 = 2000;
 
 struct Run {
@@ -37,6 +37,8 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
         let mut found: [Vec<Run>; 2] = Default::default();
         for _ in 0..runs {
             group.wait_healthy(SOON)?;
+            // The cluster is healthy before a rebuilt replica has caught up.
+            lab.await_replicas(&primary(group)?, SOON)?;
             await_all()?;
             let (old, began) = (lab.host(&primary(group)?)?, now_ms());
             match fault {
@@ -87,7 +89,7 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
 fn judge(all: &[Transaction], began: u64, writable: u64) -> Run {
     let awake: BTreeSet<_> = all
         .iter()
-        .filter(|it| (writable..=writable + HUNG_MS).contains(&it.ended_ms))
+        .filter(|it| it.error.is_empty() && (writable..=writable + HUNG_MS).contains(&it.ended_ms))
         .map(|it| it.worker)
         .collect();
     let commits: Vec<&Transaction> =

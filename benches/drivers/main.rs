@@ -57,7 +57,8 @@ enum Part {
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     for part in &args.parts {
-        let spec = LabSpec { performance_schema: true, ..LabSpec::with_default_sizes() };
+        let mut spec = LabSpec { performance_schema: true, ..LabSpec::with_default_sizes() };
+        spec.unset.extend(["sync_relay_log", "innodb_log_buffer_size"].map(String::from));
         let lab =
             if args.mariadb { mariadb::up_semi_sync(spec)? } else { Lab::up_replicated(spec)? };
         let policy = vec!["last_failover_minutes = 0".to_owned()];
@@ -77,7 +78,7 @@ fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// A switchover's pause is the longest transaction that any worker has ended during it.
+/// A switchover's pause is the longest transaction that any worker has committed during it.
 fn switchovers(lab: &Lab, group: &Group<'_>, count: usize) -> anyhow::Result<Value> {
     let drivers = Drivers::start(lab, proxy::WRITER, 50, &["0", "0"])?;
     await_workers(&drivers, 8)?;
@@ -91,7 +92,7 @@ fn switchovers(lab: &Lab, group: &Group<'_>, count: usize) -> anyhow::Result<Val
     let all = drivers.transactions()?;
     let during = |span: &[u64]| {
         all.iter()
-            .filter(|it| (span[0]..span[1]).contains(&it.ended_ms))
+            .filter(|it| it.error.is_empty() && (span[0]..span[1]).contains(&it.ended_ms))
             .map(|it| it.ended_ms - it.began_ms)
             .max()
     };
@@ -100,7 +101,7 @@ fn switchovers(lab: &Lab, group: &Group<'_>, count: usize) -> anyhow::Result<Val
         all.iter().filter(|it| !it.error.is_empty()).map(|it| it.error.as_str()).collect();
     ensure_none_lost(lab, group, &all)?;
     Ok(json!({
-        "switchovers": count, "transactions": all.len(), "errors": errors.len(), "kinds": BTreeSet::from_iter(errors),
+        "switchovers": count, "commits": all.len() - errors.len(), "errors": errors.len(), "kinds": BTreeSet::from_iter(errors),
         "longest_pause_ms": pauses.iter().max(), "median_pause_ms": median(pauses),
     }))
 }
