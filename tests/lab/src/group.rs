@@ -123,8 +123,8 @@ impl<'a> Group<'a> {
     /// As [`Group::form`], or the cluster did not become healthy.
     pub fn start_all(lab: &'a Lab, spec: GroupSpec) -> Result<Self> {
         if lab.spec().needs_adoption() {
-            let mut group = Self::without_processes(lab, spec);
-            group.adopt()?;
+            let (group, _) = Self::join_all(lab, spec)?;
+            group.expect("m1", &["cluster", "harden", &group.spec.cluster, "--apply"])?;
             return group.wait_healthy(Duration::from_secs(30)).map(|_| group);
         }
         let group = Self::form(lab, spec)?;

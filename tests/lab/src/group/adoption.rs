@@ -2,18 +2,28 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::{Group, write_private};
+use super::{Group, GroupSpec, write_private};
 use crate::error::{Context, Result};
-use crate::lab::in_parallel;
+use crate::lab::{Lab, in_parallel};
 use crate::release::Release;
 use crate::spec::{READER_VIP, Role, WRITER_VIP};
 use crate::stock::MANAGERS_HOSTS;
 use crate::template::{ADMIN_PASSWORD, ADMIN_USER, REPL_PASSWORD};
 
-impl Group<'_> {
-    pub(super) fn adopt(&mut self) -> Result<()> {
+impl<'a> Group<'a> {
+    /// Runs `init` and each `join` on a stock lab, but not `harden`. Also returns the duration of the last `join`.
+    ///
+    /// # Errors
+    /// A command has failed.
+    pub fn join_all(lab: &'a Lab, spec: GroupSpec) -> Result<(Self, Duration)> {
+        let mut group = Self::without_processes(lab, spec);
+        let last_join = group.adopt()?;
+        Ok((group, last_join))
+    }
+
+    fn adopt(&mut self) -> Result<Duration> {
         let dir = self.dir();
         fs::create_dir_all(&dir).context(|| format!("make {}", dir.display()))?;
         self.grant()?;
@@ -40,8 +50,9 @@ impl Group<'_> {
         let file = dir.join(format!("m1/clusters/{}.toml", self.spec.cluster));
         write_private(&file, &format!("{}{}\n", read(&file)?, self.spec.policy.join("\n")))?;
         self.wait_listening(Duration::from_secs(20))?;
+        let began = Instant::now();
         self.type_on("m1", &join("m1"))?;
-        self.expect("m1", &["cluster", "harden", &self.spec.cluster, "--apply"]).map(drop)
+        Ok(began.elapsed())
     }
 
     /// Leaves the managers' account only the privileges that `init --create-account` gives it.
