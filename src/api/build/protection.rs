@@ -134,6 +134,7 @@ fn why(cluster: &ClusterDocument, reason: Reason) -> String {
             )
         }
         Reason::SetAside => cause(format!("{failover} needs a server that is set aside")),
+        Reason::Rejoin => format!("{failover} needs a server that has not rejoined yet"),
         Reason::RowsInDoubt => {
             let problems = cluster.problems.iter().map(|it| &it.reason);
             let doubted = problems.filter(|it| it.is(kind::Reason::RowsMayBeLost));

@@ -10,7 +10,7 @@ pub struct ProtectionDocument {
     pub level: String,
     /// The level in the words that follow "app1 is".
     pub words: String,
-    /// The reason as a code: `fails_over`, `awaits_probes`, `loss`, `publisher`, `rows_in_doubt`, `set_aside`, `refused`, `unchecked`, `too_large`, `risk`, `primary_silent`, `outage`,
+    /// The reason as a code: `fails_over`, `awaits_probes`, `rejoin`, `loss`, `publisher`, `rows_in_doubt`, `set_aside`, `refused`, `unchecked`, `too_large`, `risk`, `primary_silent`, `outage`,
     /// `no_failover`, `commits_hang`, `primary_down`, `no_primary`, `attempt`, `leader_silent` or `no_quorum`.
     pub reason: String,
     /// The reason as a clause.

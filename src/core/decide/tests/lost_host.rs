@@ -247,3 +247,20 @@ fn successor_is_no_acker_for_a_failover_before_it_has_its_copy() {
     };
     assert_eq!([GtidSet::empty(), run(1, 9)].map(may_serve), [false, true]);
 }
+
+#[test]
+fn cluster_is_not_protected_by_a_successor_that_has_its_copy_and_does_not_follow_yet() {
+    use crate::decide::rules::status::{headline::Assessment, protection::Signs};
+    let mut group = group();
+    let routine = plan(&without_db3(&group), 3, empty(), false).unwrap();
+    substitute(&mut group, routine);
+    let needs_rejoin = |group: &Group| {
+        let db4 = look(4, replica_facts(4, 1, run(1, 9)));
+        let view = view(group, healthy().into_iter().take(2).chain([db4]));
+        let found = Assessment { problems: &[], forecasts: &[], refusals: &[] };
+        Signs::of(&view, &"app1".into(), found, &[]).needs_rejoin
+    };
+    assert!(needs_rejoin(&group));
+    group.cluster_mut().members.get_mut(&name(4)).unwrap().standing = Standing::Member;
+    assert!(!needs_rejoin(&group));
+}

@@ -8,6 +8,7 @@ use crate::{
         view::View,
     },
     model::{ClusterName, Problem},
+    state::Standing,
 };
 
 /// How far a cluster is protected against the failure of its primary; the worst comes first.
@@ -92,6 +93,8 @@ pub struct Signs {
     pub has_failing_publisher: bool,
     /// A failover would need the acknowledgements of a server that a person is working on.
     pub needs_server_aside: bool,
+    /// A failover would need a server that answers, and has not rejoined yet.
+    pub needs_rejoin: bool,
     /// A crash may have cost a server rows.
     pub has_rows_in_doubt: bool,
     /// The data of a server exceeds a limit of the replicated state.
@@ -118,6 +121,12 @@ impl Signs {
                 && member::is_member(cluster, server)
                 && case.and_then(|case| case.facts(server)).is_some_and(|it| it.replica.is_some())
         });
+        let acks = cluster.primary_term().map_or(0, |it| it.acks) as usize;
+        let are_too_few = replicas.count() <= if cluster.witnesses.is_empty() { acks } else { 0 };
+        let has_former = cluster.members.iter().any(|(server, it)| {
+            matches!(it.standing, Standing::Former { .. })
+                && case.and_then(|case| case.facts(server)).is_some()
+        });
         let has_failed = |destination: &str| {
             seen.and_then(|it| it.publishers.get(destination)).is_some_and(|it| it.error.is_some())
         };
@@ -142,7 +151,8 @@ impl Signs {
             has_failing_publisher: cluster.definition.destinations().any(|it| has_failed(&it.name)),
             needs_server_aside: has(|it| matches!(it, Problem::SetAside { .. }))
                 && cluster.witnesses.is_empty()
-                && replicas.count() <= cluster.primary_term().map_or(0, |it| it.acks) as usize,
+                && are_too_few,
+            needs_rejoin: has_former && are_too_few,
             has_rows_in_doubt: has(|it| matches!(it, Problem::RowsMayBeLost { .. })),
             exceeds_limit: has(|it| matches!(it, Problem::TooLarge { .. })),
             awaits_audit: case.is_some_and(|case| {
@@ -173,6 +183,7 @@ pub enum Reason {
     RowsInDoubt,
     Publisher,
     Loss,
+    Rejoin,
     AwaitsProbes,
     FailsOver,
 }
@@ -200,6 +211,7 @@ impl Reason {
             (signs.has_rows_in_doubt, Self::RowsInDoubt),
             (signs.has_failing_publisher, Self::Publisher),
             (settled().any(|it| it.may_lose), Self::Loss),
+            (signs.needs_rejoin, Self::Rejoin),
             (awaits_probes || signs.awaits_audit, Self::AwaitsProbes),
         ];
         reasons.into_iter().find(|it| it.0).map_or(Self::FailsOver, |it| it.1)
@@ -225,6 +237,7 @@ impl Reason {
             Self::RowsInDoubt => (Level::Partial, "rows_in_doubt"),
             Self::Publisher => (Level::Partial, "publisher"),
             Self::Loss => (Level::Partial, "loss"),
+            Self::Rejoin => (Level::Partial, "rejoin"),
             Self::AwaitsProbes => (Level::Checking, "awaits_probes"),
             Self::FailsOver => (Level::Full, "fails_over"),
         }
@@ -247,7 +260,8 @@ mod tests {
     #[test]
     fn each_weakness_alone_ends_full_protection() {
         assert_eq!(level([FINE; 3], |_| {}), Level::Full);
-        let weaknesses: [fn(&mut Signs); 16] = [
+        let weaknesses: [fn(&mut Signs); 17] = [
+            |it| it.needs_rejoin = true,
             |it| it.is_primary_silent = true,
             |it| it.has_rows_in_doubt = true,
             |it| it.lacks_quorum = true,
