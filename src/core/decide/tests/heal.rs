@@ -246,3 +246,22 @@ fn start_waits_after_a_failed_removal_of_the_vip() {
     };
     assert_eq!([100_000, 3_000_000].map(is_planned), [false, true]);
 }
+
+#[test]
+fn failed_probe_of_a_new_primary_is_no_reason_to_advise_a_failover() {
+    use crate::model::{
+        Hearing, Refusal,
+        advice::{Action, Goal},
+    };
+    let (mut group, cluster) = (replaced(), "app1".into());
+    group.cluster_mut().definition.policy.end_interval_when_healed = true;
+    let mut view = view_of(&group);
+    seen(&mut view).observe(no_look(2), NOW);
+    let interval = Refusal::LastFailoverInterval { left_s: 60, minutes: 480 };
+    let advice = remedy::of_forecast(&view, &cluster, &interval);
+    assert_eq!(Vec::from_iter(advice.actions().cloned()), [Action::Wait(Goal::EndInterval)]);
+
+    seen(&mut view).hearing.insert(name(3), Hearing::Hears { age: Micros(1) });
+    let too_few = Refusal::TooFewAckers { candidate: name(3), left: 0, acks: 1 };
+    assert!(!remedy::of_refusal(&view, &cluster, &too_few).has_command());
+}

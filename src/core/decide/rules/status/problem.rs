@@ -140,6 +140,12 @@ fn of_delays(case: Case<'_>) -> Option<Problem> {
     Some(Problem::SlowFailover { server: worst.server, seconds, is_applier: worst.is_applier })
 }
 
+/// Whether status has [`Problem::PrimaryDown`].
+pub(super) fn is_voted_down(case: Case<'_>) -> bool {
+    let verdict = case.cluster.primary().and_then(|it| of_ballots(case, it));
+    matches!(verdict, Some(Problem::PrimaryDown { .. }))
+}
+
 fn of_ballots(case: Case<'_>, primary: &ServerName) -> Option<Problem> {
     let Case { cluster, seen, .. } = case;
     // A new epoch or an operator's request discards the votes. The votes that started the failover stand in for them.

@@ -19,12 +19,12 @@ use crate::{
                 next::{Awaited, Cause, Next},
                 reach,
             },
-            status::pending_probes,
+            status::{pending_probes, problem::is_voted_down},
         },
         view::View,
     },
     model::{
-        Blocker, ClusterName, Refusal, ServerName,
+        Blocker, ClusterName, Hearing, Refusal, ServerName,
         advice::{Action, Advice, Failover, Goal, chosen, now},
     },
 };
@@ -41,11 +41,12 @@ pub fn of_forecast(view: &View, name: &ClusterName, refusal: &Refusal) -> Advice
     let work =
         |goal| now(Action::Wait(goal), "The managers check this again after their present work.");
     let milder = Case::of(view, name).and_then(|case| match refusal {
+        // One manager's failed probe is no reason to replace the primary.
+        Refusal::LastFailoverInterval { .. } if !is_voted_down(case) => of_interval(case),
         // The replicas of that refusal may only await their confirmation.
         _ if !advice.has_command() && !matches!(refusal, Refusal::NoCoverage { .. }) => None,
         // Only an operator ends these.
         Refusal::Paused { .. } | Refusal::WatchOnly | Refusal::OtherManager { .. } => None,
-        Refusal::LastFailoverInterval { .. } if !is_primary_down(case) => of_interval(case),
         _ if pending_probes::are_refusals(case, from_ref(refusal)) => Some(work(Goal::Check)),
         _ => tasks::work(case).filter(|_| advice.has_command()).map(work),
     });
@@ -131,6 +132,7 @@ fn is_primary_down(case: Case<'_>) -> bool {
     let tally = seen.tally.as_ref().filter(|it| it.primary == *primary);
     let votes = tally.map(|it| verdict::count(it, cluster.epoch, &cluster.definition.policy));
     seen.observations.get(primary).is_some_and(|it| it.seen.is_err())
+        && !seen.hearing.values().any(|it| matches!(it, Hearing::Hears { .. }))
         && votes.is_none_or(|it| it.up == 0 && it.heard_by.is_empty())
 }
 
