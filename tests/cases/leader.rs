@@ -221,7 +221,9 @@ fn leader_cut_off_from_a_replica_hands_over_and_the_dead_primary_is_replaced() {
     let leader = group.leader().unwrap().expect("a leader");
     lab.split(&leader, "db3").unwrap();
     let misses = |cluster: &Value| {
-        stand::problems(cluster).iter().any(|code| code == "problem.server_unreachable")
+        stand::problems(cluster)
+            .iter()
+            .any(|code| code == "problem.server_unreachable" || code == "problem.manager_cut_off")
     };
     group.wait_cluster("waiting for the leader to miss db3", SOON, misses).unwrap();
     let at = stand::now();

@@ -161,3 +161,23 @@ fn group_that_has_never_managed_the_cluster_was_not_replaced() {
     let found = problem::list(&view, &"app1".into());
     assert!(matches!(found[..], [Problem::NoPrimary { .. }, ..]), "{found:?}");
 }
+
+#[test]
+fn server_that_answers_another_manager_is_not_unreachable_by_an_old_probe() {
+    for (mut probe, why) in
+        [(no_look(3), "connection refused"), (healthy().remove(2), "no probe finished in time")]
+    {
+        let (mut view, began) = (calm(), NOW.minus(Millis(4_000)));
+        probe.at = began;
+        seen(&mut view).observe(probe, began);
+        let votes = &mut seen(&mut view).tally.as_mut().unwrap().ballots;
+        votes.get_mut(&ManagerId(2)).unwrap().ballot.routes.insert(Route::Server(name(3)));
+        sight_of(&mut view, 2).returned.insert(name(3));
+        let mut found = problem::list(&view, &"app1".into());
+        found.retain(|it| it.server() == Some(&name(3)));
+        assert_eq!(
+            found,
+            [Problem::ManagerCutOff { manager: 1, server: name(3), why: why.into() }]
+        );
+    }
+}

@@ -95,7 +95,13 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     out.extend(crate::decide::rules::routing::vip::problems(case));
     out.extend(publisher::problems(case));
     out.extend(of_managers(view, seen));
-    out.extend(super::sight::problems(case));
+    for cut_off in super::sight::problems(case) {
+        // Another manager monitors that server.
+        out.retain(|it| {
+            !matches!(it, Problem::ServerUnreachable { .. }) || it.server() != cut_off.server()
+        });
+        out.push(cut_off);
+    }
     out.extend(crate::decide::rules::server::size::problems(case));
     out.extend(of_panics(view, seen));
     out.sort_by_key(|problem| !problem.is_critical());
@@ -386,7 +392,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
             return out;
         }
         let look = seen.observations.get(name).map(|look| look.seen.as_ref().err());
-        let why = look.flatten().cloned().unwrap_or_else(|| "no probe finished in time".into());
+        let why = look.flatten().cloned().unwrap_or_else(|| super::sight::LATE.into());
         out.push(Problem::ServerUnreachable { server: name.clone(), why });
         if let Some(Err(why)) = seen.logins.get(name).filter(|_| is_asked_back) {
             out.push(Problem::HostUnreachable { server: name.clone(), why: why.clone() });

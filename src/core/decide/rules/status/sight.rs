@@ -22,6 +22,9 @@ const UNANSWERED: Micros = Micros(500_000);
 /// The longest error in a vote, in characters.
 const ERROR_LENGTH: usize = 400;
 
+/// Why a server has no current answer, if no probe has failed.
+pub(super) const LATE: &str = "no probe finished in time";
+
 /// What a manager adds to its vote.
 pub(crate) fn own(seen: &ClusterView, now: Mono) -> Sight {
     let failures = seen.observations.iter().filter_map(|(server, look)| {
@@ -71,18 +74,24 @@ fn missed_by(case: Case<'_>, manager: ManagerId, vote_age: Micros) -> Vec<(&Serv
 /// Names each manager that cannot monitor a server which answers another manager.
 pub(super) fn problems(case: Case<'_>) -> Vec<Problem> {
     let (Case { view, seen, .. }, others) = (case, others(case));
-    let problem = |manager: ManagerId, server: &ServerName, why: &String| Problem::ManagerCutOff {
+    let problem = |manager: ManagerId, server: &ServerName, why: &str| Problem::ManagerCutOff {
         manager: manager.0,
         server: server.clone(),
-        why: why.clone(),
+        why: why.into(),
     };
     let own = seen.observations.iter().filter_map(|(server, look)| {
-        let why = look.seen.as_ref().err()?;
-        let fails_for = view.now.since(*seen.lost.get(&Route::Server(server.clone()))?);
+        let is_late = view.now.since(look.at) > FRESH;
+        let lost = seen.lost.get(&Route::Server(server.clone()));
+        let (why, fails_for) = match &look.seen {
+            Err(why) => (why.as_str(), view.now.since(*lost?)),
+            Ok(_) if is_late => (LATE, Micros::MAX),
+            Ok(_) => return None,
+        };
         let is_reached = others.iter().any(|(manager, counted)| {
             fails_for >= counted.age.plus(FRESH).plus(SKEW)
                 && counted.ballot.reached().any(|it| it == server)
-                && seen.sights.get(manager).is_none_or(|it| !it.returned.contains(server))
+                && (is_late
+                    || seen.sights.get(manager).is_none_or(|it| !it.returned.contains(server)))
         });
         is_reached.then(|| problem(view.me, server, why))
     });

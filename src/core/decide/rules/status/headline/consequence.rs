@@ -39,13 +39,6 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
         return true;
     }
     let Some(server) = problem.server() else { return false };
-    if let Problem::ServerUnreachable { .. } = problem
-        && all
-            .iter()
-            .any(|it| matches!(it, Problem::ManagerCutOff { .. }) && it.server() == Some(server))
-    {
-        return true;
-    }
     if case.cluster.is_primary(server) {
         // Hanging commits keep their connections.
         if matches!(problem, Problem::ManagerCutOff { why, .. } if why.contains("error 1040")) {

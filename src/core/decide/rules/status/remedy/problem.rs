@@ -108,6 +108,12 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
         PrimaryDoubtful { .. } if reach::refuses_managers(case, server) => {
             Some(of_refusing(server))
         }
+        // That manager is late with its next probe.
+        ManagerCutOff { manager, .. }
+            if *manager == case.view.me.0 && case.seen.answer_if_up(server).is_some() =>
+        {
+            Some(wait(Goal::Check))
+        }
         ManagerCutOff { why, .. } if why.contains(Observation::REFUSED) => Some(Advice::from(
             "The host of SERVER refuses that manager's connections. Check bind_address, and the firewall rules for that manager's host.",
         )),
