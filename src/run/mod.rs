@@ -323,9 +323,8 @@ async fn warm_host(logins: &logins::Logins, at: &Place) {
     let logins::Logins { remote, live, .. } = logins;
     let (cluster, server) = (&at.cluster, &at.server.name);
     let login = remote.warm(at, SystemClock.now().plus(WARM)).await;
-    let login = login.map_err(|error| error.to_string());
     if let Err(error) = &login {
-        tracing::debug!(%server, error, "no ssh session");
+        tracing::debug!(%server, %error, "no ssh session");
     }
     let is_in = login.is_ok();
     live.saw_host(cluster, server, login, SystemClock.now());

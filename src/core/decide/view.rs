@@ -179,6 +179,8 @@ pub struct ClusterView {
     pub disks: BTreeMap<ServerName, (Mono, Result<(), String>)>,
     /// Whether this manager is logged in to each server's host, or why not; missing: not tried yet.
     pub logins: BTreeMap<ServerName, Result<(), String>>,
+    /// The hosts that have answered the last login, with another host key or with a refusal of the account.
+    pub denied_logins: BTreeSet<ServerName>,
     /// When this manager sent an SSH keepalive to the host of a suspected primary, while it is unanswered.
     pub silent_hosts: BTreeMap<ServerName, Mono>,
     /// When this manager last may have granted a lease to each server's guard.

@@ -26,7 +26,7 @@ use conclave_core::{
             durations::{RECOVERY_CHECK, RECOVERY_CHECK_AGAIN},
         },
     },
-    ports::{Clock, Place},
+    ports::{Clock, Place, PortError, Trouble},
     state::{ClusterState, GroupState},
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -411,11 +411,15 @@ impl Live {
         &self,
         cluster: &ClusterName,
         server: &ServerName,
-        login: Result<(), String>,
+        login: Result<(), PortError>,
         now: Mono,
     ) {
         self.change(cluster, |seen| {
-            let is_in = login.is_ok();
+            match login.as_ref().is_err_and(|it| it.trouble == Trouble::Denied) {
+                true => _ = seen.denied_logins.insert(server.clone()),
+                false => _ = seen.denied_logins.remove(server),
+            }
+            let (is_in, login) = (login.is_ok(), login.map_err(|it| it.why));
             seen.tried(Route::Host(server.clone()), is_in, now);
             seen.logins.insert(server.clone(), login).is_none_or(|before| before.is_ok() != is_in)
         });

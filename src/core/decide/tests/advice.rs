@@ -199,3 +199,13 @@ fn acker_that_awaits_its_confirmation_is_not_called_missing() {
     };
     assert_eq!([vec![name(3)], Vec::new()].map(is_wait), [true, false]);
 }
+
+#[test]
+fn host_that_denies_the_login_is_not_to_be_brought_back() {
+    let mut view = view(&Group::adopted(), healthy());
+    fail_probe(&mut view, 3, Observation::REFUSED);
+    seen(&mut view).logins.insert(name(3), Err("no login".into()));
+    assert_eq!(actions(&view, "problem.server_unreachable"), [Action::BringHostBack]);
+    seen(&mut view).denied_logins.insert(name(3));
+    assert_eq!(actions(&view, "problem.server_unreachable"), [Action::Repair]);
+}

@@ -53,8 +53,8 @@ pub(super) fn of(case: Case<'_>, primary: &ServerName, found: Assessment<'_>) ->
         false => Advice::default(),
     };
     let start = start.on(primary);
-    let back =
-        now(Action::BringHostBack, "Bring back the host of SERVER, with its mysqld.").on(primary);
+    let back = remedy::of_host(case, primary, "Bring back the host of SERVER, with its mysqld.")
+        .on(primary);
     let failover = remedy::failover(case, None);
     if let Some(it) = failover.filter(|it| !it.accepts_loss) {
         let action = Action::Failover(it);

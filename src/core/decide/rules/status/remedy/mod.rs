@@ -9,7 +9,7 @@ mod server;
 pub(crate) use self::{
     command::failover,
     refusal::{end_of_hold, helpful_undrain, of_interval, server_to_start},
-    server::of_next,
+    server::{of_host, of_next},
 };
 pub use self::{
     problem::{of_note, of_problem},

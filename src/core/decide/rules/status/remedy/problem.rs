@@ -1,6 +1,6 @@
 //! Tells which [`Next`] a problem belongs to.
 
-use super::server::{of_last_acker, of_next, of_refusing, of_request};
+use super::server::{of_host, of_last_acker, of_next, of_refusing, of_request};
 use crate::{
     decide::{
         case::Case,
@@ -163,8 +163,9 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
             _ => of(&next),
         },
         Former { .. } | ReplicaBroken { .. } | ServerUnreachable { .. } => of(&next),
-        HostUnreachable { .. } if hosts::is_silent(case, server) => Some(now(
-            Action::BringHostBack,
+        HostUnreachable { .. } if hosts::is_silent(case, server) => Some(of_host(
+            case,
+            server,
             "Bring the host of SERVER back. If it runs, check its sshd, and [ssh] in each manager's secrets file.",
         )),
         Requirement { what, .. } => of_requirement(case, (server, &next), what),

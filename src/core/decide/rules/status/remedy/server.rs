@@ -40,7 +40,7 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
         _ if goal == Goal::Failover => wait(goal),
         Next::Wait(Awaited::Primary, Goal::MoveVip | Goal::Compare) => once("the primary takes writes"),
         Next::Wait(Awaited::Healing, _) => once("every server replicates or is drained").say("No command is needed."),
-        _ if hosts::is_silent(case, server) => now(Action::BringHostBack, "Bring the host of SERVER back.")
+        _ if hosts::is_silent(case, server) => of_host(case, server, "Bring the host of SERVER back.")
             .and(Action::Wait(Goal::Check), "The managers then take SERVER back without a command."),
         Next::Retry(_) if rejoin::awaits_consent(case, server) => of_request(case, server, None)?,
         Next::Retry(_) => "Remove the cause of the failed repair task on SERVER.".into(),
@@ -60,6 +60,17 @@ pub(crate) fn of_next(case: Case<'_>, server: &ServerName, next: &Next) -> Optio
     })
 }
 
+/// `words` ask for the return of the server's host. A host that denies the login has returned.
+pub(crate) fn of_host(case: Case<'_>, server: &ServerName, words: &'static str) -> Advice {
+    match case.seen.denied_logins.contains(server) {
+        true => Advice::from(
+            "The host of SERVER answers, but the managers cannot log in there. Check its host key, [ssh] in each manager's \
+             secrets file, and its mysqld.",
+        ),
+        false => now(Action::BringHostBack, words),
+    }
+}
+
 /// The primary refuses connections, and the managers await the verdict.
 pub(super) fn of_refusing(primary: &ServerName) -> Advice {
     Problem::PrimaryRefuses { primary: primary.clone(), by: Vec::new() }.remedy()
@@ -76,7 +87,7 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
         Cause::Drained => now(Action::Undrain, "When SERVER may return to service, run {}."),
         Cause::Stopped => Problem::Stopped { server: server.clone() }.remedy(),
         Cause::Down if hosts::is_silent(case, server) => return of_cause(case, server, Cause::HostLost),
-        Cause::HostLost => now(Action::BringHostBack, "The host of SERVER does not answer either. Bring that host back, with its mysqld."),
+        Cause::HostLost => of_host(case, server, "The host of SERVER does not answer either. Bring that host back, with its mysqld."),
         Cause::Down | Cause::Mute if reach::answers_with_error(case, server) => {
             "mysqld runs on SERVER, and answers the managers with an error. Remove its cause.".into()
         }
@@ -184,7 +195,7 @@ pub(super) fn of_request(
     let is_down = case.facts(server).is_none();
     // A start by hand may cost a copy.
     if hosts::is_silent(case, server) {
-        let back = now(Action::BringHostBack, "Bring the host of SERVER back.");
+        let back = of_host(case, server, "Bring the host of SERVER back.");
         return Some(back.and(Action::Wait(Goal::Check), "Status then names the next step."));
     }
     if is_down && !case.cluster.definition.server(server).is_some_and(member::can_start) {
