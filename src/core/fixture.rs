@@ -316,7 +316,7 @@ pub fn failed() -> StepOutcome {
 
 /// A run that failed at that.
 pub fn failed_at(obstacle: Obstacle) -> StepOutcome {
-    StepOutcome::Failed { why: "a test".into(), obstacle: Some(obstacle) }
+    StepOutcome::failed_at(obstacle, "a test".into())
 }
 
 /// db2 elected, db3 acknowledges, nothing to catch up.

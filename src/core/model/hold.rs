@@ -13,9 +13,6 @@ pub struct Hold {
 }
 
 impl Hold {
-    /// Why a step cannot reach its goal. The record of a failed run begins with these words.
-    pub(crate) const REFUSAL: &str = "a person holds its applier";
-
     /// A hold that this probe is the first to show.
     pub(crate) fn shown_by(facts: &ServerFacts) -> Self {
         Self { until: facts.until().cloned() }

@@ -585,6 +585,9 @@ pub enum StepOutcome {
         /// Only [`Obstacle::Torn`] and [`Obstacle::Restart`] change the state. They wait for their formats, so managers that do not know this field stay compatible.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         obstacle: Option<Obstacle>,
+        /// A person holds the applier. This is no [`Obstacle`], because managers of earlier releases cannot read a new one.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_held: bool,
     },
     /// An action was sent, and its effect could not be read back.
     Unknown {
@@ -596,7 +599,20 @@ pub enum StepOutcome {
 impl StepOutcome {
     /// A failure with a reason and no obstacle.
     pub fn failed(why: String) -> Self {
-        Self::Failed { why, obstacle: None }
+        Self::Failed { why, obstacle: None, is_held: false }
+    }
+
+    /// A failure at an obstacle.
+    pub fn failed_at(obstacle: impl Into<Option<Obstacle>>, why: String) -> Self {
+        Self::Failed { why, obstacle: obstacle.into(), is_held: false }
+    }
+
+    /// This failure, with a person's hold as its cause.
+    pub(crate) fn at_hold(mut self) -> Self {
+        if let Self::Failed { is_held, .. } = &mut self {
+            *is_held = true;
+        }
+        self
     }
 
     /// The evidence that the goal is met, if it is.

@@ -238,7 +238,7 @@ fn on_host(error: &PortError) -> StepOutcome {
     let is_shut = error.certainty == Certainty::NotDone
         && !matches!(error.trouble, Trouble::Answered | Trouble::Superseded);
     match is_shut {
-        true => StepOutcome::Failed { why: error.to_string(), obstacle: Some(Obstacle::Host) },
+        true => StepOutcome::failed_at(Obstacle::Host, error.to_string()),
         false => outcome_of(error),
     }
 }
@@ -247,9 +247,7 @@ fn on_host(error: &PortError) -> StepOutcome {
 /// as a failed try, because the server starts without a cut after a few of those.
 fn of_rewind(error: &PortError) -> StepOutcome {
     match error.trouble {
-        Trouble::Superseded => {
-            StepOutcome::Failed { why: error.to_string(), obstacle: Some(Obstacle::Host) }
-        }
+        Trouble::Superseded => StepOutcome::failed_at(Obstacle::Host, error.to_string()),
         _ => on_host(error),
     }
 }

@@ -62,7 +62,7 @@ pub(super) fn failed_at(order: &StepOrder, obstacle: Obstacle, why: String) -> S
     );
     let is_restarting =
         obstacle == Obstacle::Down && matches!(order.record.goal, StepKind::Rebuild { .. });
-    StepOutcome::Failed { why, obstacle: (gets || is_restarting).then_some(obstacle) }
+    StepOutcome::failed_at((gets || is_restarting).then_some(obstacle), why)
 }
 
 /// Whether this manager has stalled during one of the first steps of a failover. These steps rest on fresh probes, so

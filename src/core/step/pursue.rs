@@ -164,6 +164,10 @@ impl<P: Ports> Pursuit<'_, P> {
         let most = ACTS + self.carried.as_ref().map_or(0, rescue::Carried::acts);
         match goal::next(self.order, &probe.facts, &probe.others, &self.run) {
             Next::Met => Break(self.finish(probe.facts).await),
+            Next::Held => {
+                let why = goal::hold::HELD.to_owned() + &self.hint();
+                Break(failed_at(self.order, Obstacle::Applier, why).at_hold())
+            }
             Next::Impossible(why) => {
                 Break(failed_at(self.order, Obstacle::Applier, why + &self.hint()))
             }
@@ -233,7 +237,7 @@ impl<P: Ports> Pursuit<'_, P> {
             "it had received only a part of {torn}, and has kept that part: a table such as MyISAM cannot \
              roll back"
         );
-        Break(StepOutcome::Failed { why, obstacle: Some(Obstacle::Torn) })
+        Break(StepOutcome::failed_at(Obstacle::Torn, why))
     }
 
     /// A server whose host refuses the copy goes on replicating.
@@ -331,10 +335,10 @@ impl<P: Ports> Pursuit<'_, P> {
             return Break(StepOutcome::failed(error.to_string()));
         }
         self.has_folder = false;
-        Break(StepOutcome::Failed {
-            why: "the copy is in place, and mysqld restarts on it".to_owned(),
-            obstacle: order.step_options.needs_copy.then_some(Obstacle::Restart),
-        })
+        Break(StepOutcome::failed_at(
+            order.step_options.needs_copy.then_some(Obstacle::Restart),
+            "the copy is in place, and mysqld restarts on it".to_owned(),
+        ))
     }
 
     /// Ends a rebuild whose copy would lack the rows of a table.
@@ -475,7 +479,7 @@ impl<P: Ports> Pursuit<'_, P> {
         };
         if order.step_options.needs_copy && matches!(action, SqlAction::Clone { .. }) {
             let why = "the clone is complete, and mysqld restarts".into();
-            return Break(StepOutcome::Failed { why, obstacle: Some(Obstacle::Restart) });
+            return Break(StepOutcome::failed_at(Obstacle::Restart, why));
         }
         if let Some((_, cut)) = &mut self.notes.closing {
             cut.extend(done.cut);

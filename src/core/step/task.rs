@@ -23,7 +23,7 @@ pub(super) async fn run<P: Ports>(
     let outcome = match session {
         Err(error) => StepOutcome::failed(error.why),
         Ok(_) if order.step_options.is_held && *task == Task::UseGtid => {
-            StepOutcome::failed(super::goal::hold::HELD.to_owned())
+            StepOutcome::failed(super::goal::hold::HELD.to_owned()).at_hold()
         }
         Ok(_) if ports.has_stalled_since(began) => stalled(),
         Ok(session) => match ports.perform((&order.place, order.token), task, session).await {

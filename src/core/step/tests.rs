@@ -1336,9 +1336,8 @@ fn held_replica_is_repointed_and_no_goal_starts_its_applier() {
     assert_eq!(held(repoint(), &replica_of(3, stopped)), Next::Act(SqlAction::StartReceiver));
     let limited = replica(|link| link.receiver = Receiver::Off);
     assert_eq!(held(repoint(), &limited), Next::Act(SqlAction::StopApplier));
-    let refusal = impossible("a person holds its applier");
-    assert_eq!(held(StepKind::Apply { target: run(1, 12) }, &replica(stopped)), refusal);
-    assert_eq!(held(StepKind::Detach, &replica(stopped)), refusal);
+    assert_eq!(held(StepKind::Apply { target: run(1, 12) }, &replica(stopped)), Next::Held);
+    assert_eq!(held(StepKind::Detach, &replica(stopped)), Next::Held);
 
     let mut mariadb = replica(|link| link.applier = Applier::Off);
     mariadb.version = "11.8.9-MariaDB".into();

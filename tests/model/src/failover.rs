@@ -402,7 +402,12 @@ impl State {
                 // Its session is gone, its leader is deposed, or it cannot be: dropped.
                 // Nothing is rescued from a host that nobody reaches.
                 Some(
-                    Next::Met | Next::Carry(_) | Next::Copy | Next::Swap | Next::Impossible(_),
+                    Next::Met
+                    | Next::Carry(_)
+                    | Next::Copy
+                    | Next::Swap
+                    | Next::Impossible(_)
+                    | Next::Held,
                 )
                 | None => false,
             },

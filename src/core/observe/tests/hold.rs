@@ -86,7 +86,7 @@ fn stop_during_a_catch_up_is_a_hold_if_the_run_says_so_or_the_step_has_ended() {
     };
     let late = [runs.clone(), runs.clone(), stopped];
     assert!(!is_held(None, &late), "the step may have stopped it");
-    assert!(is_held(Some(StepOutcome::failed(Hold::REFUSAL.into())), &late[2..]));
+    assert!(is_held(Some(crate::fixture::failed().at_hold()), &late[2..]));
     assert!(is_held(Some(met(&run(1, 12))), &late));
     assert!(
         !is_held(Some(met(&run(1, 12))), &late[1..]),

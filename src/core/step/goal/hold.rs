@@ -3,12 +3,12 @@
 use super::next::Next;
 use crate::{
     decide::StepOrder,
-    model::{Applier, Hold, ServerFacts, StepKind},
+    model::{Applier, ServerFacts, StepKind},
     ports::{Adjustment, SqlAction},
 };
 
 /// Why a step cannot reach its goal.
-pub(in crate::step) const HELD: &str = Hold::REFUSAL;
+pub(in crate::step) const HELD: &str = "a person holds its applier";
 
 /// Whether this probe shows a hold that the leader did not know when it gave the order. `was_applying`: the applier ran at the
 /// run's last probe, or an earlier run has found it held, and this run has sent no statement since.
@@ -42,7 +42,7 @@ pub(super) fn limit(order: &StepOrder, facts: &ServerFacts, next: Next) -> Next 
     );
     match next {
         Next::Met => next,
-        _ if needs_applier => Next::Impossible(HELD.into()),
+        _ if needs_applier => Next::Held,
         Next::Act(SqlAction::StartReplica) if facts.is_receiver_off() => {
             Next::Act(SqlAction::StartReceiver)
         }
@@ -52,7 +52,7 @@ pub(super) fn limit(order: &StepOrder, facts: &ServerFacts, next: Next) -> Next 
             | SqlAction::ReadUntil { .. }
             | SqlAction::StartRescued
             | SqlAction::Adjust { change: Adjustment::StartAtFiltered },
-        ) => Next::Impossible(HELD.into()),
+        ) => Next::Held,
         next => next,
     }
 }

@@ -24,6 +24,8 @@ pub enum Next {
     Settle,
     /// The goal cannot be met by acting here.
     Impossible(String),
+    /// The goal needs an applier that a person holds.
+    Held,
 }
 
 /// How far a run of a step has come.

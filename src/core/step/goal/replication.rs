@@ -524,7 +524,7 @@ pub(super) fn aim(
     }
     // MariaDB shows no relay log once both threads have stopped.
     if run.is_held && !run.is_applier_held && facts.family() == Family::MariaDb {
-        return Some(Next::Impossible(super::hold::HELD.into()));
+        return Some(Next::Held);
     }
     if !is_level(replica, facts, run) && !run.is_applier_held {
         return Some(applying(replica));

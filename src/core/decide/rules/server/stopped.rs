@@ -3,7 +3,7 @@
 
 use crate::{
     decide::view::ClusterView,
-    model::{Attempt, Hold, Outcome, ServerFacts, ServerName, StepKind, StepOutcome},
+    model::{Attempt, Outcome, ServerFacts, ServerName, StepKind, StepOutcome},
     state::ClusterState,
 };
 
@@ -50,7 +50,7 @@ pub(crate) fn was_found_held(cluster: &ClusterState, server: &ServerName) -> boo
     let last = steps.filter_map(|it| it.runs.last()).max_by_key(|it| it.begun);
     matches!(
         last.and_then(|it| it.outcome.as_ref()),
-        Some(StepOutcome::Failed { why, .. }) if why.starts_with(Hold::REFUSAL)
+        Some(StepOutcome::Failed { is_held: true, .. })
     )
 }
 
@@ -117,7 +117,10 @@ mod tests {
         let step = group.steps("apply")[0];
         group.begin(step);
         assert!(!was_found_held(group.cluster(), &name(2)));
-        group.end(step, StepOutcome::failed(Hold::REFUSAL.into()));
+        group.end(step, StepOutcome::failed("a person holds its applier".into()));
+        assert!(!was_found_held(group.cluster(), &name(2)), "words are no evidence");
+        group.begin(step);
+        group.end(step, failed().at_hold());
         assert!(was_found_held(group.cluster(), &name(2)));
         assert!(!was_found_held(group.cluster(), &name(3)));
         group.begin(step);
