@@ -396,6 +396,24 @@ fn copy_with_a_transaction_that_the_primary_lacked_does_not_count() {
 }
 
 #[test]
+fn diverged_witness_is_named_if_it_only_leaves_the_candidate_too_few_ackers() {
+    use crate::decide::{case::Case, rules::server::fault::Fault};
+    let longer = Holding { received: run(1, 12).union(&run(77, 1)), ..holding(2, 12) };
+    let mut view = with_witnesses(&admitted(), &[(2, holding(2, 12)), (3, longer)]);
+    seen(&mut view).surplus.insert(w(3), run(77, 1));
+    // The primary's binlog covers its writes.
+    seen(&mut view).logins.insert(name(1), Ok(()));
+    let case = Case::of(&view, &"app1".into()).unwrap();
+    assert_eq!(
+        rules::failover::gate::feasible(case, Fault::Present, None),
+        [
+            Refusal::WitnessDiverged { witness: w(3), gtids: run(77, 1).to_string() },
+            Refusal::TooFewAckers { candidate: name(2), left: 1, acks: 2 },
+        ]
+    );
+}
+
+#[test]
 fn replica_that_is_down_is_no_gap_in_the_copies() {
     let mut view = with_witnesses(&admitted(), &[(2, holding(2, 9)), (3, holding(2, 9))]);
     seen(&mut view).observe(no_look(2), NOW);
