@@ -89,7 +89,7 @@ pub fn watch(hosts: &Hosts, is_over: &AtomicBool) -> Record {
         let of_host =
             |host| scope.spawn(move || series(is_over, HOST_PERIOD, || look(host, &hosts.desk)));
         let looks: Vec<_> = hosts.managers.iter().map(|it| (it.name(), of_host(it))).collect();
-        let status = series(is_over, STATUS_PERIOD, || Said::of(&hosts.cluster()));
+        let status = series(is_over, STATUS_PERIOD, || Said::sampled(&hosts.status()));
         let hosts = looks.into_iter().map(|(name, it)| (name, it.join().unwrap()));
         Record { status, hosts: hosts.collect() }
     })

@@ -32,6 +32,8 @@ pub struct Said {
     /// The code and the server of each problem.
     causes: Vec<(String, String)>,
     actions: Vec<Value>,
+    /// What a reader needs to find the cause of a false word.
+    evidence: String,
 }
 
 fn text(value: &Value) -> String {
@@ -43,6 +45,28 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 }
 
 impl Said {
+    /// [`Self::of`] the one cluster in this status, with the evidence.
+    pub fn sampled(status: &Value) -> Self {
+        let cluster = &status["clusters"][0];
+        let reason = |it: &Value| format!("{}: {} => {}", it["code"], it["sentence"], it["remedy"]);
+        let mut lines = vec![format!(
+            "manager {} answered, the leader is {}, notice {}; primary {}, {}",
+            status["seen_by"],
+            status["group"]["leader"],
+            status["notice"],
+            cluster["primary"],
+            cluster["protection"]
+        )];
+        let top = &cluster["headline"];
+        lines.push(format!("headline {} => {}", top["cause"], top["remedy"]));
+        lines.extend(items(&cluster["problems"]).map(reason));
+        for it in items(&cluster["forecasts"]) {
+            let refusals = Vec::from_iter(items(&it["refusals"]).map(reason)).join("; ");
+            lines.push(format!("forecast {} to {}: {refusals}", it["code"], it["to"]));
+        }
+        Self { evidence: lines.join("\n    "), ..Self::of(cluster) }
+    }
+
     /// A first pass of `verify` is a chore of its own, so its standing note does not count.
     pub fn of(cluster: &Value) -> Self {
         let refusals = items(&cluster["forecasts"]).flat_map(|it| items(&it["refusals"]));
@@ -64,6 +88,7 @@ impl Said {
                 items(&cluster["problems"]).map(|it| (text(&it["code"]), text(&it["server"]))),
             ),
             actions: reasons.flat_map(|it| items(&it["actions"])).cloned().collect(),
+            evidence: String::new(),
         }
     }
 }
@@ -171,7 +196,7 @@ fn of_advice(said: &Said, world: &World<'_>, needs_no_person: bool) -> Vec<Strin
     said.actions.iter().filter(is_false).map(|it| format!("the advice: {it}")).collect()
 }
 
-/// Each false word once for each week, with the time of its first sample. A fault ends without a person.
+/// Each false word once for each week, with the time and the evidence of its first sample. A fault ends without a person.
 pub fn false_words(record: &Record, weeks: &[Week]) -> Vec<String> {
     let mut found = BTreeMap::new();
     for (span, said) in &record.status {
@@ -182,11 +207,14 @@ pub fn false_words(record: &Record, weeks: &[Week]) -> Vec<String> {
         let all = [of_level, of_forecasts, of_causes].map(|judge| judge(said, &world));
         for word in all.into_iter().flatten().chain(of_advice(said, &world, is_fault)) {
             let at_ms = span.start.saturating_sub(week.span.start) / 1000;
-            found.entry((number, word)).or_insert((&week.entry.name, at_ms, 0)).2 += 1;
+            found
+                .entry((number, word))
+                .or_insert((&week.entry.name, at_ms, 0, &said.evidence))
+                .2 += 1;
         }
     }
-    let line = |((number, word), (name, at_ms, samples))| {
-        format!("week {number}, {name}, {samples} samples from {at_ms} ms: {word}")
+    let line = |((number, word), (name, at_ms, samples, evidence))| {
+        format!("week {number}, {name}, {samples} samples from {at_ms} ms: {word}\n    {evidence}")
     };
     found.into_iter().map(line).collect()
 }
