@@ -16,7 +16,12 @@ if [ -z "$found" ]; then
   fi
 fi
 was_running=$found has_unit=
-if [ -n "$unit" ]; then tell_request; else for pid in $found; do note_command "$pid"; done; fi
+if [ -n "$unit" ]; then
+  tell_request
+else
+  for pid in $dying; do ! supervisor "$pid" || note_command "$pid"; done
+  for pid in $found; do note_command "$pid"; done
+fi
 kill_found
 if [ -n "$unit" ]; then
   if is_stoppable; then has_unit=1; stop_unit; else unproved=1; fi
@@ -24,8 +29,12 @@ fi
 for address in $addresses; do drop_vip "$address" || unproved=1; done
 if [ -n "$has_unit" ]; then
   hold || unproved=1
-  rounds=0
+  rounds=0 stopped='is stopped'
   until stop_unit; do
+    if awaits_only_memory; then
+      stopped='stops once the kernel has freed the memory of mysqld'
+      break
+    fi
     rounds=$((rounds + 1))
     if [ "$rounds" -ge 40 ]; then
       echo "fence: not proved: systemd has not stopped $id"
@@ -34,7 +43,7 @@ if [ -n "$has_unit" ]; then
     fi
     sleep 0.05
   done
-  [ "$rounds" -ge 40 ] || echo "fence: $id is stopped"
+  [ "$rounds" -ge 40 ] || echo "fence: $id $stopped"
 fi
 rounds=0
 until wait_gone 20; do

@@ -45,6 +45,11 @@ stop_unit() {
   timeout 5 systemctl stop --no-block -- "$id" 2>/dev/null
   return 1
 }
+# systemd starts no other mysqld before the exiting one has ended, and the hold forbids it afterwards.
+awaits_only_memory() {
+  scan
+  [ -z "$found" ] && [ -n "$dying" ] && [ "$(timeout 5 systemctl is-active -- "$id" 2>/dev/null)" = deactivating ]
+}
 hold() {
   until_when="conclave rejoin removes it"
   file=/etc/systemd/system/$id.d/$held_by

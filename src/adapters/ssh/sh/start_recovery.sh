@@ -13,7 +13,7 @@ printf '%s\n' "$words" --init-rpl-role=SLAVE --init-file="$shutdown" --skip-netw
 (
   flock 7 && flush "$log" "$saved" && cd / || exit
   ulimit -n "$(ulimit -Hn)"
-  setsid -f sh -c '{ xargs -d "\n" -a "$0.command" setpriv && : >"$0.done"; rm -f -- "$1"; } 2>&1 | cat' \
+  setsid -f sh -c "$(await_files)"' { xargs -d "\n" -a "$0.command" setpriv && : >"$0.done"; rm -f -- "$1"; } 2>&1 | cat' \
     "$saved/recovery" "$shutdown" </dev/null >&7 2>&7 8>&- 9>&-
 ) 7>>"$log"
 await_recovery
