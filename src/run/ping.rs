@@ -5,7 +5,10 @@ use std::{pin::pin, time::Duration};
 use conclave_core::{
     decide::rules::detection::suspect::Ping,
     model::{ClusterName, MhaHook, MhaScript, Millis, Mono, PingType, Policy, ServerName},
-    observe::schedule::{Line, Pause, Pings, between_reports, durations::REPORT},
+    observe::schedule::{
+        Line, Pause, Pings, after_exit_watcher, between_reports,
+        durations::{EXIT_WATCHER, REPORT},
+    },
     ports::{Clock, Place},
 };
 use tokio::{sync::watch, time::timeout};
@@ -34,7 +37,33 @@ impl Supervisor {
             // Boxed, so that their memory is freed if the cluster does not need them.
             Box::pin(self.second(state, &place, &policy)),
             Box::pin(self.host(&place)),
+            Box::pin(self.exit_watcher(state, &place, &policy)),
         );
+    }
+
+    /// Keeps a watcher on the primary's host, which closes the sockets of an exiting mysqld.
+    async fn exit_watcher(&self, state: &State, place: &Place, policy: &Policy) {
+        if place.server.ssh.is_none() || policy.watch_only {
+            return;
+        }
+        let (cluster, server) = (&place.cluster, &place.server.name);
+        let mut pause = EXIT_WATCHER;
+        loop {
+            self.pace.routine(pause).await;
+            // An audit may have found the data directory meanwhile.
+            let Some((place, _)) = target(state, cluster, server) else { return };
+            let began = SystemClock.now();
+            match Box::pin(self.remote.await_exit(&place)).await {
+                None => continue,
+                Some(Ok(sockets)) => {
+                    tracing::info!(%cluster, %server, sockets, "mysqld is exiting, so its host has closed its sockets");
+                }
+                Some(Err(error)) => {
+                    tracing::debug!(%cluster, %server, %error, "the watcher of mysqld has ended");
+                }
+            }
+            pause = after_exit_watcher(pause, SystemClock.now().since(began));
+        }
     }
 
     /// Sends a keepalive to the host of a suspected primary. A failover does not wait for the fence of a silent host.

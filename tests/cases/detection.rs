@@ -14,6 +14,7 @@ use conclave_core::{
     model::{ManagerId, PingType},
     ports::Place,
 };
+use conclave_lab::MYSQL_PORT;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -88,6 +89,37 @@ fn primary_that_pauses_for_half_a_second_is_left_alone_and_one_that_hangs_is_rep
     let healthy = group.wait_healthy(SOON).unwrap();
     assert_eq!((healthy["primary"].as_str(), healthy["epoch"].as_u64()), (Some("db1"), Some(0)));
     db1.stop_mysqld().unwrap();
+    let primary = stand::new_primary(&group, "db1");
+    stand::nothing_lost(&lab, writer, &primary);
+}
+
+#[test]
+fn sockets_of_a_killed_primary_close_before_its_memory_is_free_and_those_of_a_stopped_one_stay() {
+    let lab = stand::lab();
+    let group = stand::group(&lab, &["silence_ms = 600000"]);
+    let writer = stand::slow_writer(&lab);
+    let db1 = lab.host("db1").unwrap();
+    let bash = |script: &str| db1.run("bash", &["-c", script], b"").unwrap();
+    let is_watched = || bash("grep -qs '^await-exit' /proc/[0-9]*/comm").status.success();
+    stand::wait("a watcher on db1", is_watched);
+    let mut large = db1.session().unwrap();
+    for number in 0..20 {
+        large.sql(SOON, &format!("SET @v{number} = REPEAT('x', 50000000)")).unwrap();
+    }
+
+    let mut connected = lab.host("db2").unwrap().session_to(&db1).unwrap();
+    db1.stop_mysqld().unwrap();
+    sleep(Duration::from_millis(500));
+    db1.cont_mysqld().unwrap();
+    connected.sql(SOON, "SELECT 1").expect("a stopped mysqld keeps its connections");
+    assert_eq!(group.wait_healthy(SOON).unwrap()["epoch"], 0);
+
+    // The kernel itself would close this connection without a reset.
+    let (ip, pid) = (db1.ip(), db1.mysqld_pid().unwrap().unwrap());
+    let ended = bash(&format!(
+        "exec 3<>/dev/tcp/{ip}/{MYSQL_PORT}; head -c 1 <&3; kill -KILL {pid}; LC_ALL=C cat <&3"
+    ));
+    assert!(String::from_utf8_lossy(&ended.stderr).contains("reset by peer"), "{ended:?}");
     let primary = stand::new_primary(&group, "db1");
     stand::nothing_lost(&lab, writer, &primary);
 }

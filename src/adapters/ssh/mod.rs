@@ -14,6 +14,7 @@ mod carry;
 pub(crate) mod command;
 mod copy;
 mod error_log;
+mod exit;
 mod files;
 mod host;
 mod identity;

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 
 use super::{
     Shared,
+    exit::Watchers,
     identity::Keys,
     new_login::NewLogins,
     session::{self, Channel, Login},
@@ -41,6 +42,7 @@ pub(super) struct Slot {
     /// Locked while a shell is opened in advance, so that a step does not open a second one.
     pub(super) standing_by: tokio::sync::Mutex<()>,
     pub(super) new_logins: Mutex<NewLogins>,
+    pub(super) watchers: Watchers,
 }
 
 impl Slot {

@@ -21,6 +21,10 @@ pub const CROWDED_PING: Millis = Millis(250);
 pub const STRETCHED_PING: Millis = Millis(500);
 /// The longest stretched pause between pings over new connections.
 pub const STRETCHED_NEW_CONNECTION: Millis = Millis(30_000);
+/// The pause before a watcher of mysqld's exit starts on the primary's host.
+pub const EXIT_WATCHER: Millis = Millis(500);
+/// The longest such pause, on a host where each watcher ends at once.
+pub const EXIT_WATCHER_IN_VAIN: Millis = Millis(60_000);
 /// The pause between two reports of a suspicion to the leader.
 pub const REPORT: Millis = Millis(50);
 /// The longest such pause while many clusters are suspected.

@@ -17,7 +17,7 @@ mod tests;
 pub use self::{
     alarms::Alarms,
     load::Load,
-    pings::{Line, Pings, between_reports},
+    pings::{Line, Pings, after_exit_watcher, between_reports},
     polls::{Attention, Polls},
     routes::{Route, Routes},
     size::Size,

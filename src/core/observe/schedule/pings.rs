@@ -92,3 +92,11 @@ impl Pings {
 pub fn between_reports(load: Load) -> Millis {
     load.crowded(REPORT, CROWDED_REPORT).min(CROWDED_REPORT)
 }
+
+/// The pause before the next watcher of mysqld's exit. The last one began after `pause`, and has `lasted` so long.
+pub fn after_exit_watcher(pause: Millis, lasted: Micros) -> Millis {
+    match lasted >= Micros::from(EXIT_WATCHER_IN_VAIN) {
+        true => EXIT_WATCHER,
+        false => Millis(pause.0 * 2).min(EXIT_WATCHER_IN_VAIN),
+    }
+}

@@ -97,6 +97,12 @@ fn closed_connection_is_opened_again_at_once_but_not_twice_in_a_second() {
 }
 
 #[test]
+fn watcher_that_ends_at_once_is_started_less_and_less_often() {
+    let after = |pause, lasted_ms| after_exit_watcher(Millis(pause), Millis(lasted_ms).into()).0;
+    assert_eq!([after(500, 20), after(32_000, 20), after(60_000, 3_600_000)], [1000, 60_000, 500]);
+}
+
+#[test]
 fn own_suspicion_rings_an_alarm_directly_after_a_reported_one() {
     let (mut alarms, at) = (Alarms::default(), |ms: u64| Mono(ms * 1000));
     let rings = [
