@@ -52,7 +52,7 @@ pub struct Vouches {
     unarmed_at: Option<Mono>,
     /// For each recorded acker, when the newest probe of the primary began whose transactions it was seen to have.
     level_at: BTreeMap<ServerName, Option<Mono>>,
-    /// The recorded ackers at the last probe.
+    /// The recorded ackers at the last probe, witnesses included.
     ackers: BTreeSet<ServerName>,
     /// When each acker was seen to leave the record, or to connect again without semi-sync.
     left_at: BTreeMap<ServerName, Mono>,
@@ -82,6 +82,8 @@ pub struct Vouches {
     committed: GtidSet,
     /// The cluster's witnesses. Their copies are durable, so they need no vouching.
     witnesses: BTreeMap<ServerName, WitnessDefinition>,
+    /// The witnesses of earlier records. A probe may show the connection of one whose record is gone.
+    earlier_witnesses: BTreeMap<ServerName, WitnessDefinition>,
 }
 
 /// An acker since it last restarted or lost a transaction.
@@ -143,6 +145,7 @@ impl Vouches {
         all: impl Iterator<Item = &'a WitnessDefinition> + Clone,
     ) {
         if !self.witnesses.values().eq(all.clone()) {
+            self.earlier_witnesses.append(&mut self.witnesses);
             self.witnesses = all.map(|it| (it.name.clone(), it.clone())).collect();
         }
     }
@@ -156,14 +159,14 @@ impl Vouches {
     pub fn record_ended(&mut self, primary_term: &PrimaryTerm, look: &Observation, now: Mono) {
         let primary = &primary_term.primary;
         self.turn_to(primary);
-        let replicas =
-            primary_term.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
-        if !self.ackers.iter().eq(replicas.clone()) {
-            let before = std::mem::replace(&mut self.ackers, replicas.cloned().collect());
+        if self.ackers != primary_term.ackers {
+            let before = std::mem::replace(&mut self.ackers, primary_term.ackers.clone());
             before.difference(&primary_term.ackers).for_each(|it| self.note_leaving(it, now));
         }
-        if !self.level_at.keys().eq(&self.ackers) {
-            self.level_at = self.ackers.iter().map(|name| (name.clone(), None)).collect();
+        let replicas =
+            primary_term.ackers.iter().filter(|name| !self.witnesses.contains_key(*name));
+        if !self.level_at.keys().eq(replicas.clone()) {
+            self.level_at = replicas.map(|name| (name.clone(), None)).collect();
         }
         let Ok(facts) = &look.seen else { return };
         if look.server == *primary {
@@ -361,10 +364,14 @@ impl Vouches {
             let mut counted = Cow::Borrowed(primary_term);
             self.left_at.keys().for_each(|it| _ = counted.to_mut().ackers.insert(it.clone()));
             let acker = |name: &ServerName| {
-                let witness =
-                    self.witnesses.get(name).map(|it| Acker::of_witness(it, facts.family()));
-                let found = witness.or_else(|| self.runs.get(name).map(|it| it.acker.clone()));
-                let found = found.unwrap_or_default();
+                let of_witness = |it: &WitnessDefinition| Acker::of_witness(it, facts.family());
+                let found = self
+                    .witnesses
+                    .get(name)
+                    .map(of_witness)
+                    .or_else(|| self.runs.get(name).map(|it| it.acker.clone()))
+                    .or_else(|| self.earlier_witnesses.get(name).map(of_witness))
+                    .unwrap_or_default();
                 Acker { is_silent: found.is_silent && !self.left_at.contains_key(name), ..found }
             };
             let was_unarmed =
@@ -625,6 +632,34 @@ mod tests {
         assert_eq!(vouches.unarmed(), None);
         vouches.record(&after, &at(12, 1, facts));
         assert!(vouches.unarmed().is_some());
+    }
+
+    #[test]
+    fn old_connection_of_a_removed_witness_is_no_unknown_client_for_a_moment() {
+        let (witnesses, own) = ([witness(1)], witness(1).identity(Family::Mysql));
+        let with_client = |third: &str| {
+            let mut facts = primary(9);
+            let semi_sync = facts.semi_sync.as_mut().unwrap();
+            (semi_sync.clients, semi_sync.connected) =
+                (3, Some([uuid(2), uuid(3), third.to_owned()].into()));
+            facts
+        };
+        // The witness's record outlasts its seal until its files are deleted.
+        for on_record in [&witnesses[..], &witnesses[..0]] {
+            let is_unarmed = |third: &str| {
+                let (mut vouches, mut before) = (Vouches::default(), primary_term());
+                before.ackers.insert(witness(1).name);
+                vouches.know_witnesses(witnesses.iter());
+                vouches.record(&before, &at(9, 1, with_client(&own)));
+                vouches.know_witnesses(on_record.iter());
+                [10, 12].map(|second| {
+                    vouches.record(&primary_term(), &at(second, 1, with_client(third)));
+                    vouches.unarmed().is_some()
+                })
+            };
+            assert_eq!(is_unarmed(&own), [false, true]);
+            assert_eq!(is_unarmed(&uuid(4)), [true, true]);
+        }
     }
 
     #[test]
