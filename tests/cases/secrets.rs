@@ -70,7 +70,10 @@ fn wait_sessions(lab: &Lab, group: &Group<'_>) {
     stand::wait("each manager's session to each host", || {
         lab.servers().iter().all(|server| {
             let open = server.run("ss", &["-Htn", "state", "established", "sport", "22"], b"");
-            String::from_utf8_lossy(&open.unwrap().stdout).lines().count() >= group.names().len()
+            let open = String::from_utf8_lossy(&open.unwrap().stdout).into_owned();
+            let has_session =
+                |name: &String| open.contains(&format!(" {}:", lab.host(name).unwrap().ip()));
+            group.names().iter().all(has_session)
         })
     });
 }

@@ -3,21 +3,30 @@
 //! Linux frees a process's memory before it closes its sockets. Until then managers, replicas and clients would all wait for
 //! a dead server.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
-use conclave_core::ports::{Place, PortError};
+use conclave_core::{
+    model::SshTarget,
+    ports::{Place, PortError, Trouble},
+};
+use tokio::time::timeout;
 
 use super::{
     SshPort, command,
     files::answered,
+    identity::Keys,
     script::script,
     session::{self, Held},
     shell::assign,
     unit::MYSQLD,
 };
 
-/// Each watcher takes one of the session's channels. sshd allows ten by default, and steps need the others.
+/// Each watcher logs in. By default sshd refuses logins while ten are under way (`MaxStartups`).
 const MOST_PER_HOST: usize = 3;
+const LOGIN_LIMIT: Duration = Duration::from_secs(5);
 
 /// The watchers that this manager has on one host.
 #[derive(Default)]
@@ -52,22 +61,28 @@ fn parse(printed: &str) -> Result<u32, PortError> {
 }
 
 impl SshPort {
-    /// Runs a watcher over the standing session, until it ends or this call is dropped. Returns the number of sockets that it
-    /// has closed. `None`: the watcher cannot start now, and nothing was sent to the host.
+    /// Runs a watcher until it ends or this call is dropped. Returns the number of sockets that it has closed. `None`: the
+    /// watcher cannot start now, and nothing was sent to the host.
     pub(crate) async fn await_exit(&self, place: &Place) -> Option<Result<u32, PortError>> {
         let target = place.server.ssh.as_ref().filter(|_| !place.server.data_dir.is_empty())?;
         let slot = self.shared.slot(target);
-        let (login, _counted) = (slot.session()?, slot.watchers.add()?);
-        let mut channel = match login.channel().await {
-            Ok(channel) => Held::from(channel),
-            Err(error) => return Some(Err(error)),
-        };
-        let line = command::in_sh(&script(&place.server.data_dir));
-        if let Err(error) = login.execute(&channel, &target.user, line).await {
-            return Some(Err(error));
+        // Further failed logins could get this manager's address blocked.
+        if slot.session().is_none() || self.failed_login(place).is_some() {
+            return None;
         }
-        let exit = session::read_to_end(&mut channel, 1024).await;
-        Some(parse(&exit.text))
+        let _counted = slot.watchers.add()?;
+        Some(self.run_watcher(target, &place.server.data_dir).await)
+    }
+
+    /// The watcher has a session of its own. sshd may allow only two channels in each (`MaxSessions`), and a failover needs
+    /// those of the standing session.
+    async fn run_watcher(&self, target: &SshTarget, data_dir: &str) -> Result<u32, PortError> {
+        let login = Box::pin(self.shared.ring.log_in(target, Keys::AlsoFormer));
+        let late = |_| PortError::not_done(Trouble::Silent, "log in: no answer in time");
+        let login = timeout(LOGIN_LIMIT, login).await.map_err(late)??;
+        let line = command::in_sh(&script(data_dir));
+        let mut channel = Held::from(login.begin(&target.user, line).await?);
+        parse(&session::read_to_end(&mut channel, 1024).await.text)
     }
 }
 
