@@ -49,9 +49,15 @@ impl Drop for Counted<'_> {
     }
 }
 
-fn script(data_dir: &str) -> String {
+/// Reads the watcher's command from the input. sudo runs as long as the watcher does, so `pgrep -f mysqld` would find a script on
+/// its command line.
+const STARTER: &str = r#"read -r line && eval "exec $line""#;
+
+/// The watcher's command, as one line for [`STARTER`].
+fn input(data_dir: &str) -> Vec<u8> {
     let values = assign(&[("data_dir", data_dir.trim_end_matches('/'))]);
-    format!("{values}{MYSQLD}{}", script!("await_exit.sh"))
+    let script = format!("{values}{MYSQLD}{}", script!("await_exit.sh"));
+    format!("{}\n", command::in_sh(&script)).into_bytes()
 }
 
 /// The number of closed sockets, or the reason why the watcher has closed none.
@@ -80,8 +86,9 @@ impl SshPort {
         let login = Box::pin(self.shared.ring.log_in(target, Keys::AlsoFormer));
         let late = |_| PortError::not_done(Trouble::Silent, "log in: no answer in time");
         let login = timeout(LOGIN_LIMIT, login).await.map_err(late)??;
-        let line = command::in_sh(&script(data_dir));
-        let mut channel = Held::from(login.begin(&target.user, line).await?);
+        let mut channel = Held::from(login.begin(&target.user, command::in_sh(STARTER)).await?);
+        // A closed channel shows in the output.
+        drop(channel.data_bytes(input(data_dir)).await);
         parse(&session::read_to_end(&mut channel, 1024).await.text)
     }
 }
@@ -90,7 +97,7 @@ impl SshPort {
 mod tests {
     use std::{
         fs,
-        io::{BufRead, BufReader, ErrorKind, Read},
+        io::{BufRead, BufReader, ErrorKind, Read, Write},
         net::TcpStream,
         process::{Child, Command, Stdio},
     };
@@ -133,7 +140,7 @@ mod tests {
     }
 
     fn echoes(client: &mut TcpStream) -> bool {
-        std::io::Write::write_all(client, b"x").and_then(|()| client.read_exact(&mut [0])).is_ok()
+        client.write_all(b"x").and_then(|()| client.read_exact(&mut [0])).is_ok()
     }
 
     #[test]
@@ -145,8 +152,13 @@ mod tests {
             Running::start(Command::new(&program).args(["-e", SERVER]).current_dir(dir.path()));
         let mut client = TcpStream::connect(format!("127.0.0.1:{}", server.line())).unwrap();
         assert!(echoes(&mut client));
-        let line = command::in_sh(&script(dir.path().to_str().unwrap()));
-        let watch = || Running::start(Command::new("sh").args(["-c", &line]));
+        let watch = || {
+            let line = command::in_sh(STARTER);
+            let mut watcher = Running::start(Command::new("sh").args(["-c", &line]));
+            let input = input(dir.path().to_str().unwrap());
+            watcher.0.stdin.as_mut().unwrap().write_all(&input).unwrap();
+            watcher
+        };
 
         let mut left = watch();
         match &*left.line() {
