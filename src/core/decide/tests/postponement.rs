@@ -158,13 +158,13 @@ fn fence_follows_the_vip_and_the_repoint_stage_follows_the_fence() {
 }
 
 #[test]
-fn vip_moves_beside_the_ackers_login_and_the_fence_waits_for_the_opening() {
+fn vip_moves_after_the_ackers_login_and_the_fence_waits_for_the_opening() {
     let mut group = unfenced(refusing(Group::passed(), 2));
     let moves = |group: &Group| short(&next(&promoting_view(group, 350)));
-    assert_eq!(moves(&group), ["run detach db2", "run follow db3", "run take_vip db2"]);
-    ["detach", "take_vip"].into_iter().for_each(|code| group.meet(code, &run(1, 9)));
+    assert_eq!(moves(&group), ["run detach db2", "run follow db3"]);
+    group.meet("detach", &run(1, 9));
     assert_eq!(moves(&group), ["run follow db3"]);
-    group.meet("follow", &run(1, 9));
+    ["follow", "take_vip"].into_iter().for_each(|code| group.meet(code, &run(1, 9)));
     assert_eq!(moves(&group), ["run open_for_writes db2"]);
     group.meet("open_for_writes", &run(1, 9));
     assert_eq!(moves(&group), ["run fence db1"]);

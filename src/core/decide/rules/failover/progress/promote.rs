@@ -61,7 +61,7 @@ impl Promotion<'_> {
         steps.extend(driver.cuts().filter(|_| self.may_cut_clients(is_open)));
         steps.extend(self.semi_sync_steps().filter(|_| phase >= Phase::EnableSemiSync));
         steps.extend(self.opens().filter(|_| phase == Phase::MakeWritable));
-        steps.extend(self.publications().filter(|_| is_open || self.may_publish_early()));
+        steps.extend(self.publications().filter(|_| is_open || self.may_publish(phase)));
         steps.extend(driver.drops().filter(|_| self.is_published() && self.are_clients_cut()));
 
         let mut moves = self.repeats(phase);
@@ -136,12 +136,13 @@ impl Promotion<'_> {
         self.driver.attempt.closed().is_some()
     }
 
-    /// Whether the VIP may move before the candidate is writable. Clients then log in while the ackers do. In a failover
-    /// only `super_read_only` keeps a privileged client from a commit that waits for no acker.
-    fn may_publish_early(&self) -> bool {
+    /// Whether the VIP may move before the candidate is writable. In a failover the ackers log in first, because clients
+    /// could take all connections. Only `super_read_only` keeps a privileged client from a commit that waits for no acker.
+    fn may_publish(&self, phase: Phase) -> bool {
         let facts = self.driver.case().facts(&self.election.candidate);
         self.is_handover()
-            || self.driver.is_fence_postponed()
+            || phase == Phase::MakeWritable
+                && self.driver.is_fence_postponed()
                 && !self.driver.attempt.opening.leaves_read_only
                 && facts.is_some_and(|it| it.has_super_read_only() && it.super_read_only)
     }
