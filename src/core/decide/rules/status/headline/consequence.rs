@@ -1,6 +1,6 @@
 //! Tells the cause of an event from its symptoms, so that status has one entry for each server.
 
-use super::Situation;
+use super::{Headline, Situation};
 use crate::{
     decide::{
         case::Case,
@@ -94,23 +94,23 @@ pub(super) fn of_another(case: Case<'_>, all: &[Problem], problem: &Problem) -> 
     }
 }
 
-/// Whether the headline's cause explains this problem, and its remedy ends it. `subject` is the problem that it is about.
+/// Whether the headline's cause explains this problem, and its remedy ends it.
 pub(super) fn of_headline(
     case: Case<'_>,
-    (situation, subject): (Situation, Option<&Problem>),
+    headline: &Headline,
     all: &[Problem],
     problem: &Problem,
 ) -> bool {
     let Case { cluster, seen, .. } = case;
-    if situation == Situation::Healing {
-        return problem.server() == subject.and_then(Problem::server) && rank(problem).is_some();
+    if let Some(server) = &headline.healed {
+        return problem.server() == Some(server) && rank(problem).is_some();
     }
     let is_down = all.iter().any(|it| matches!(it, Problem::PrimaryDown { .. }));
     match problem {
         Problem::Requirement { .. }
         | Problem::NoGtids { .. }
         | Problem::WitnessDown { fault: Some(WitnessFaultKind::Login), .. } => {
-            situation == Situation::Setup
+            headline.situation == Situation::Setup
         }
         Problem::PrimaryDown { .. }
         | Problem::VipMisplaced { .. }
@@ -120,15 +120,13 @@ pub(super) fn of_headline(
         }
         Problem::ReplicaBroken { server, .. } => {
             let link = seen.last_answer(server).and_then(|it| it.replica.as_ref());
-            let follows = link
-                .zip(cluster.primary().and_then(|it| cluster.definition.server(it)))
-                .is_some_and(|(link, it)| link.follows(it));
-            is_down
-                && follows
-                && link.is_some_and(|it| {
-                    (it.receiver == Receiver::Connecting || it.receiver_error.is_some())
-                        && it.applier == Applier::On
-                })
+            let primary = cluster.primary().and_then(|it| cluster.definition.server(it));
+            link.zip(primary).is_some_and(|(link, primary)| {
+                is_down
+                    && link.follows(primary)
+                    && (link.receiver == Receiver::Connecting || link.receiver_error.is_some())
+                    && link.applier == Applier::On
+            })
         }
         _ => false,
     }

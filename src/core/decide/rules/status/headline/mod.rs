@@ -17,7 +17,7 @@ use crate::{
         view::View,
     },
     model::{
-        ClusterName, Problem, Refusal,
+        ClusterName, Problem, Refusal, ServerName,
         advice::{Action, Advice, Goal, chosen, now},
         routine::{Item, Kind, Routine},
     },
@@ -56,6 +56,8 @@ pub struct Headline {
     pub remedy: Advice,
     /// The remedy's last command needs no repair and no choice first.
     pub has_command: bool,
+    /// The server that the managers are taking back.
+    healed: Option<ServerName>,
 }
 
 /// The top of a cluster's status.
@@ -75,32 +77,22 @@ pub fn of(view: &View, name: &ClusterName, found: Assessment<'_>) -> Account {
     let entries: Vec<&Problem> =
         found.problems.iter().zip(&is_consequence).filter(|it| !it.1).map(|it| it.0).collect();
     let headline = headline(case, found, &entries);
-    if let Some((headline, subject)) = &headline {
+    if let Some(headline) = &headline {
         for (problem, is_folded) in found.problems.iter().zip(&mut is_consequence) {
-            *is_folded |= consequence::of_headline(
-                case,
-                (headline.situation, *subject),
-                found.problems,
-                problem,
-            );
+            *is_folded |= consequence::of_headline(case, headline, found.problems, problem);
         }
     }
-    Account { headline: headline.map(|it| it.0), is_consequence }
+    Account { headline, is_consequence }
 }
 
-/// With the problem that it is about.
-fn headline<'a>(
-    case: Case<'_>,
-    found: Assessment<'_>,
-    entries: &[&'a Problem],
-) -> Option<(Headline, Option<&'a Problem>)> {
+fn headline(case: Case<'_>, found: Assessment<'_>, entries: &[&Problem]) -> Option<Headline> {
     let Case { cluster, .. } = case;
     let critical = |is_wanted: fn(&Problem) -> bool| {
         entries.iter().copied().find(|it| it.is_critical() && is_wanted(it))
     };
-    let of_problem = |problem: &'a Problem| {
+    let of_problem = |problem: &Problem| {
         let advice = remedy::of_problem(case.view, &cluster.definition.name, problem);
-        Some((advised(Situation::Outage, problem.sentence(), advice), Some(problem)))
+        Some(advised(Situation::Outage, problem.sentence(), advice))
     };
     if let Some(problem) =
         critical(|it| matches!(it, Problem::AttemptStuck { .. } | Problem::SoleHolder { .. }))
@@ -111,22 +103,16 @@ fn headline<'a>(
         return None;
     }
     match critical(|it| matches!(it, Problem::PrimaryDown { .. })).or(critical(|_| true)) {
-        Some(problem @ Problem::PrimaryDown { primary }) => {
-            Some((outage::of(case, primary, found)?, Some(problem)))
-        }
+        Some(Problem::PrimaryDown { primary }) => outage::of(case, primary, found),
         Some(problem) => of_problem(problem),
-        None => {
-            let alone = |it| (it, None);
-            maintenance(cluster)
-                .map(alone)
-                .or_else(|| absent(case, entries))
-                .or_else(|| unprotected(case, found).map(alone))
-        }
+        None => maintenance(cluster)
+            .or_else(|| absent(case, entries))
+            .or_else(|| unprotected(case, found)),
     }
 }
 
 fn advised(situation: Situation, cause: String, remedy: Advice) -> Headline {
-    Headline { situation, cause, until_ms: None, has_command: false, remedy }
+    Headline { situation, cause, until_ms: None, has_command: false, remedy, healed: None }
 }
 
 fn commanded(situation: Situation, cause: String, remedy: Advice) -> Headline {
@@ -134,7 +120,7 @@ fn commanded(situation: Situation, cause: String, remedy: Advice) -> Headline {
 }
 
 /// A former primary or a quarantined server. One that needs an operator comes first.
-fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Option<&'a Problem>)> {
+fn absent(case: Case<'_>, entries: &[&Problem]) -> Option<Headline> {
     let Case { cluster, .. } = case;
     let of_absent = entries.iter().filter_map(|problem| {
         let server = problem.server().filter(|_| consequence::rank(problem).is_some())?;
@@ -146,7 +132,7 @@ fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Opti
     });
     let (problem, server, advice, is_healing) = of_absent.min_by_key(|it| it.3)?;
     if !is_healing {
-        return Some((advised(Situation::Rejoin, problem.sentence(), advice), Some(problem)));
+        return Some(advised(Situation::Rejoin, problem.sentence(), advice));
     }
     let cause = match tasks::of_server(case, server) {
         _ if hosts::is_silent(case, server) => format!("the host of {server} does not answer"),
@@ -157,7 +143,7 @@ fn absent<'a>(case: Case<'_>, entries: &[&'a Problem]) -> Option<(Headline, Opti
         _ if case.facts(server).is_none() => format!("{server} is down"),
         _ => format!("{server} is rejoining"),
     };
-    Some((advised(Situation::Healing, cause, advice), Some(problem)))
+    Some(Headline { healed: Some(server.clone()), ..advised(Situation::Healing, cause, advice) })
 }
 
 fn maintenance(cluster: &ClusterState) -> Option<Headline> {
@@ -220,16 +206,15 @@ fn unprotected(case: Case<'_>, findings: Assessment<'_>) -> Option<Headline> {
         matches!(it, Problem::Requirement { .. } | Problem::NoGtids { .. })
             && !remedy::of_problem(case.view, &cluster.definition.name, it).is_wait()
     };
-    let is_of_setup =
-        |it: &Refusal| matches!(it, Refusal::Requirement { .. } | Refusal::Unsupported { .. });
+    let unmet = findings.problems.iter().filter(|it| is_unmet(it)).count();
+    let of_setup = refusals
+        .iter()
+        .find(|it| matches!(it, Refusal::Requirement { .. } | Refusal::Unsupported { .. }));
     let awaits_witnesses =
         !cluster.witnesses.is_empty() && cluster.primary_term().is_some_and(|it| it.acks == 0);
-    if findings.problems.iter().any(is_unmet)
-        && (awaits_witnesses || refusals.iter().any(is_of_setup))
-    {
-        let is_alone = findings.problems.iter().filter(|it| is_unmet(it)).count() == 1;
-        let cause = match refusals.iter().find(|it| is_of_setup(it)) {
-            Some(refusal) if is_alone && !awaits_witnesses => refusal.sentence(),
+    if unmet > 0 && (awaits_witnesses || of_setup.is_some()) {
+        let cause = match of_setup {
+            Some(refusal) if unmet == 1 && !awaits_witnesses => refusal.sentence(),
             _ => {
                 format!("its servers are not set up for {} mode", cluster.definition.mode.as_str())
             }
