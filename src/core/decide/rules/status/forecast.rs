@@ -10,11 +10,12 @@ use crate::{
     decide::{
         case::Case,
         rules::{
+            detection::successor,
             failover::{
                 candidate::{self, Ranker},
                 gate, loss, prospect, request, stage, switchover,
             },
-            server::{errant, fault::Fault, filter, hosts},
+            server::{backlog, check, doubt, errant, fault::Fault, filter, hosts, owner, witness},
         },
         view::{ClusterView, OperatorRequest, View},
     },
@@ -95,12 +96,8 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let Case { cluster, seen, .. } = case;
     let Some(primary) = cluster.primary() else { return Vec::new() };
-    let other = crate::decide::rules::server::owner::replaced(case)
-        .and(seen.rival.clone())
-        .map(|who| Refusal::Replaced { who });
-    if let Some(refusal) =
-        other.or_else(|| Some(crate::decide::rules::detection::successor::find(case)?.refusal()))
-    {
+    let other = owner::replaced(case).and(seen.rival.clone()).map(|who| Refusal::Replaced { who });
+    if let Some(refusal) = other.or_else(|| Some(successor::find(case)?.refusal())) {
         let (code, fault) = ("process".into(), format!("mysqld on {primary} dies"));
         return vec![Forecast { fault, code, refusals: vec![refusal], ..Forecast::default() }];
     }
@@ -140,12 +137,9 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         ranker = Ranker::new(host, Default::default());
         ranker.rank(&prospect::received(host))
     });
-    let mut outlook = Prospect {
-        reads_binlog: false,
-        ..survivors
-            .or((!cluster.witnesses.is_empty()).then_some(field))
-            .map_or_else(|| usual.clone(), |it| Prospect::of(case, &it, Fault::Host, has_risks))
-    };
+    let mut outlook = survivors
+        .or((!cluster.witnesses.is_empty()).then_some(field))
+        .map_or_else(|| usual.clone(), |it| Prospect::of(case, &it, Fault::Host, has_risks));
     let mut refusals = gate::feasible_by(&mut ranker, Fault::Host, None);
     let managers = sight::managers_on(case, primary);
     let has_leader = managers.contains(&view.me);
@@ -156,10 +150,10 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Forecast> {
         let (left, found) = under_next_leader(host.unwrap_or(process), lost);
         refusals = found;
         if misses_replicas {
-            let next = Prospect::of(case, &left, Fault::Host, has_risks);
-            outlook = Prospect { reads_binlog: false, ..next };
+            outlook = Prospect::of(case, &left, Fault::Host, has_risks);
         }
     }
+    outlook.reads_binlog = false;
     refusals.extend(sight::no_majority(case, &managers).filter(|_| !managers.is_empty()));
     let mut with_host =
         outlook.forecast("host", format!("the host of {primary} is lost"), refusals);
@@ -258,9 +252,7 @@ impl<'a> Prospect<'a> {
                 None => pending_probes::are_refusals(self.case, &refusals),
             },
             possible_loss,
-            is_catch_up_open: to.as_ref().is_some_and(|it| {
-                crate::decide::rules::server::backlog::is_at_long_work(self.case, it)
-            }),
+            is_catch_up_open: to.as_ref().is_some_and(|it| backlog::is_at_long_work(self.case, it)),
             code: code.into(),
             fault,
             to,
@@ -288,11 +280,9 @@ impl<'a> Prospect<'a> {
         let Case { cluster, seen, .. } = self.case;
         let received = seen.last_answer(to).map(|it| it.received()).unwrap_or_default();
         let mut donors = cluster.members.keys().filter(|it| *it != to && !cluster.is_primary(it));
-        !crate::decide::rules::server::doubt::of(self.case, to).is_empty()
+        !doubt::of(self.case, to).is_empty()
             || donors.any(|it| {
-                self.case.facts(it).is_some()
-                    && crate::decide::rules::server::doubt::of_donor(self.case, it, &received)
-                        .is_some()
+                self.case.facts(it).is_some() && doubt::of_donor(self.case, it, &received).is_some()
             })
     }
 }
@@ -310,72 +300,69 @@ pub fn rank(
 /// What a failover by this request would refuse or do.
 pub fn dry_run(view: &View, name: &ClusterName, request: &OperatorRequest) -> DryRun {
     let refusals = request::refusals(view, name, Some(request));
-    let field = Case::of(view, name).map(|case| prospect::field(case, request.into()));
-    let ranking = field.as_ref().map(|field| field.ranking.clone()).unwrap_or_default();
-    let mut steps = Vec::new();
-    if let (Some(case), Some(field)) = (Case::of(view, name), &field)
-        && let Some(best) = &field.best
-    {
-        let Case { cluster, seen, .. } = case;
-        let mut recruits = case.reached();
-        recruits.retain(|server| !cluster.is_primary(server));
-        // The old primary is closed over SQL or powered off only where it cannot be fenced over SSH.
-        let has_ssh =
-            |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
-        let is_due = |it: &Planned| !it.goal.is_fallback() || !has_ssh(&it.target);
-        let freeze = match &request.switchover {
-            Some(plan) => switchover::steps(case, request, plan),
-            None => stage::freeze(cluster).into_iter().filter(is_due).collect(),
-        };
-        let is_ahead = |planned: &Planned| {
-            let is_following = matches!(planned.goal, StepKind::Follow { .. });
-            is_following
-                && freeze.iter().any(|it| it.target == planned.target && it.goal == planned.goal)
-        };
-        let returns = request.switchover.as_ref().is_some_and(|plan| !plan.leaves_old);
-        let old = cluster.primary().filter(|_| returns).cloned();
-        let sealed = crate::decide::rules::server::witness::standing(case);
-        let able = recruits.iter().chain(&sealed).cloned().chain(old).collect();
-        let ackers = gate::ackers_for(cluster, best, &able, field);
-        let most = u32::try_from(ackers.len()).ok().filter(|_| request.accepts_loss);
-        let election = Election {
-            candidate: best.clone(),
-            donor: None,
-            target: field.target.clone(),
-            ackers,
-            acks: gate::wanted_acks(cluster).min(most.unwrap_or(u32::MAX)),
-            ranking: ranking.clone(),
-            loss: String::new(),
-            rescues: Vec::new(),
-            levels_all: false,
-            may_lack_rows: false,
-            tails: Default::default(),
-            link: None,
-            errant: Default::default(),
-            sealed,
-            recruits,
-        };
-        // Nothing is left to recover once the candidate has executed the last write.
-        let recover = match request.switchover {
-            Some(_) => Vec::new(),
-            None => stage::recover(&election, &GtidSet::empty()),
-        };
-        let mut promote = stage::promote(cluster, seen, &election);
-        let stays_read_only =
-            request.switchover.is_none() && stage::leaves_read_only(cluster, Some(request));
-        let is_left_out = |planned: &Planned| {
-            stays_read_only && matches!(planned.goal, StepKind::OpenForWrites { .. })
-        };
-        promote.retain(|planned| !is_ahead(planned) && !is_left_out(planned));
-        let repoint = stage::repoint(cluster, seen, &election);
-        let stages =
-            [("freeze", freeze), ("recover", recover), ("promote", promote), ("repoint", repoint)];
-        let named = |stage: &'static str, steps: Vec<Planned>| {
-            steps.into_iter().map(move |step| (stage.to_owned(), step))
-        };
-        steps = stages.into_iter().flat_map(|(stage, steps)| named(stage, steps)).collect();
+    let mut run = DryRun { refusals, ranking: Vec::new(), steps: Vec::new() };
+    let Some(case) = Case::of(view, name) else { return run };
+    let field = prospect::field(case, request.into());
+    run.ranking.clone_from(&field.ranking);
+    let Some(best) = &field.best else { return run };
+    let Case { cluster, seen, .. } = case;
+    let mut recruits = case.reached();
+    recruits.retain(|server| !cluster.is_primary(server));
+    // The old primary is closed over SQL or powered off only where it cannot be fenced over SSH.
+    let has_ssh =
+        |name: &ServerName| cluster.definition.server(name).is_some_and(|it| it.ssh.is_some());
+    let is_due = |it: &Planned| !it.goal.is_fallback() || !has_ssh(&it.target);
+    let freeze = match &request.switchover {
+        Some(plan) => switchover::steps(case, request, plan),
+        None => stage::freeze(cluster).into_iter().filter(is_due).collect(),
+    };
+    let is_ahead = |planned: &Planned| {
+        let is_following = matches!(planned.goal, StepKind::Follow { .. });
+        is_following
+            && freeze.iter().any(|it| it.target == planned.target && it.goal == planned.goal)
+    };
+    let returns = request.switchover.as_ref().is_some_and(|plan| !plan.leaves_old);
+    let old = cluster.primary().filter(|_| returns).cloned();
+    let sealed = witness::standing(case);
+    let able = recruits.iter().chain(&sealed).cloned().chain(old).collect();
+    let ackers = gate::ackers_for(cluster, best, &able, &field);
+    let most = u32::try_from(ackers.len()).ok().filter(|_| request.accepts_loss);
+    let election = Election {
+        candidate: best.clone(),
+        donor: None,
+        target: field.target.clone(),
+        ackers,
+        acks: gate::wanted_acks(cluster).min(most.unwrap_or(u32::MAX)),
+        ranking: field.ranking.clone(),
+        loss: String::new(),
+        rescues: Vec::new(),
+        levels_all: false,
+        may_lack_rows: false,
+        tails: Default::default(),
+        link: None,
+        errant: Default::default(),
+        sealed,
+        recruits,
+    };
+    // Nothing is left to recover once the candidate has executed the last write.
+    let recover = match request.switchover {
+        Some(_) => Vec::new(),
+        None => stage::recover(&election, &GtidSet::empty()),
+    };
+    let mut promote = stage::promote(cluster, seen, &election);
+    let stays_read_only =
+        request.switchover.is_none() && stage::leaves_read_only(cluster, Some(request));
+    let is_left_out = |planned: &Planned| {
+        stays_read_only && matches!(planned.goal, StepKind::OpenForWrites { .. })
+    };
+    promote.retain(|planned| !is_ahead(planned) && !is_left_out(planned));
+    let repoint = stage::repoint(cluster, seen, &election);
+    let stages =
+        [("freeze", freeze), ("recover", recover), ("promote", promote), ("repoint", repoint)];
+    for (stage, steps) in stages {
+        run.steps.extend(steps.into_iter().map(|step| (stage.to_owned(), step)));
     }
-    DryRun { refusals, ranking, steps }
+    run
 }
 
 /// Whether a primary that the managers replace can acknowledge no further write, even if no manager reaches it.
@@ -384,6 +371,6 @@ pub fn is_fenced_by_acks(view: &View, name: &ClusterName) -> bool {
         let waits = case.cluster.definition.mode.counts_acks()
             && case.cluster.primary_term().is_some_and(|it| it.acks > 0);
         let is_known = case.cluster.members.keys().any(|it| case.seen.last_answer(it).is_some());
-        waits && is_known && crate::decide::rules::server::check::risks(case).is_empty()
+        waits && is_known && check::risks(case).is_empty()
     })
 }

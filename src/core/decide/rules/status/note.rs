@@ -32,10 +32,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
         *it != Note::NoClientRoute || case.seen.proxies.listed(view.now).next().is_none()
     });
     let texts = |server: &ServerDefinition, code| {
-        check::of_server(case, server, |it| it.code == code)
-            .into_iter()
-            .map(|it| it.need.what)
-            .collect()
+        check::of_server(case, server, |it| it.code == code).into_iter().map(|it| it.need.what)
     };
     let routes = grouped(case, |server| texts(server, check::PROVED_ROUTES));
     out.extend(routes.map(|(why, servers)| Note::RouteUnproved { servers, why }));
@@ -45,11 +42,7 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     out.extend(case.cluster.members.keys().filter_map(|it| of_doubt(case, it)));
     let releases = grouped(case, |server| {
         let facts = case.seen.last_answer(&server.name);
-        facts
-            .filter(|it| it.release() > newest_reviewed(it.family()))
-            .map(|it| it.product())
-            .into_iter()
-            .collect()
+        facts.filter(|it| it.release() > newest_reviewed(it.family())).map(|it| it.product())
     });
     out.extend(releases.map(|(product, servers)| Note::NewerRelease { servers, product }));
     let all_hosts = || {
@@ -78,14 +71,10 @@ pub fn list(view: &View, name: &ClusterName) -> Vec<Note> {
     out.extend(refusing.map(|(server, _)| Note::MaintenanceAccount { server }));
     let servers = crate::decide::rules::repair::verify::never_compared(case);
     out.extend((!servers.is_empty()).then_some(Note::NeverVerified { servers }));
-    let definitions = grouped(case, |server| {
-        let member = case
-            .cluster
-            .members
-            .get(&server.name)
-            .filter(|_| !case.cluster.is_primary(&server.name));
+    let definitions = grouped(case, |ServerDefinition { name, .. }| {
+        let member = case.cluster.members.get(name).filter(|_| !case.cluster.is_primary(name));
         let differing = member.filter(|it| it.compared.differs_in_definitions());
-        differing.map(|it| it.compared.summary(false)).into_iter().collect()
+        differing.map(|it| it.compared.summary(false))
     });
     out.extend(definitions.map(|(objects, servers)| Note::DefinitionsDiffer { servers, objects }));
     out
@@ -132,9 +121,9 @@ pub(crate) fn may_route(hook: &HookDefinition) -> bool {
 }
 
 /// Each text, with the servers that have it.
-fn grouped(
+fn grouped<Texts: IntoIterator<Item = String>>(
     case: Case<'_>,
-    texts: impl Fn(&ServerDefinition) -> Vec<String>,
+    texts: impl Fn(&ServerDefinition) -> Texts,
 ) -> impl Iterator<Item = (String, Vec<ServerName>)> {
     let mut all: BTreeMap<String, Vec<ServerName>> = BTreeMap::new();
     for server in &case.cluster.definition.servers {

@@ -23,7 +23,7 @@ use crate::{
                 fitness::{self, Unfit},
                 history, hold, hosts, identity, lease, member,
                 next::{Cause, Next},
-                places, reach, readiness, start,
+                owner, places, reach, readiness, start,
             },
         },
         view::{ClusterView, View},
@@ -40,12 +40,12 @@ use crate::{
 pub fn list(view: &View, name: &ClusterName) -> Vec<Problem> {
     let Some(case) = Case::of(view, name) else { return Vec::new() };
     let Case { cluster, seen, .. } = case;
-    if let Some(problem) = crate::decide::rules::server::owner::replaced(case) {
+    if let Some(problem) = owner::replaced(case) {
         return vec![problem];
     }
     let rival = cluster
         .primary()
-        .zip(crate::decide::rules::server::owner::rival(case))
+        .zip(owner::rival(case))
         .map(|(primary, who)| Problem::OtherManager { primary: primary.clone(), who: who.clone() });
     if let Some(problem) = successor::find(case).and_then(|it| it.problem(case)) {
         return rival.into_iter().chain([problem]).collect();
@@ -161,8 +161,7 @@ fn of_ballots(case: Case<'_>, primary: &ServerName) -> Option<Problem> {
     let tally = own.chain(opening).find(|tally| tally.primary == *primary)?;
     // Status may look between two calm rounds of asking, which are further apart than a ballot
     // stays young for a verdict.
-    let policy =
-        Policy { ballot_age_ms: crate::model::Millis(5000), ..cluster.definition.policy.clone() };
+    let policy = Policy { ballot_age_ms: Millis(5000), ..cluster.definition.policy.clone() };
     let verdict =
         verdict::count(tally, if opening.is_some() { tally.epoch } else { cluster.epoch }, &policy);
     let primary = primary.clone();
@@ -363,8 +362,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
         Some(Standing::Former { .. }) => out.push(Problem::Former { server: name.clone() }),
         Some(Standing::Quarantined { errant, findings: Some(found), saved })
             if errant::has_writes_of_a_primary(cluster, name)
-                && (saved.is_some()
-                    || cluster.definition.server(name).is_some_and(|it| it.ssh.is_none())) =>
+                && (saved.is_some() || server.ssh.is_none()) =>
         {
             out.push(Problem::Unreplicated {
                 server: name.clone(),
@@ -470,7 +468,7 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
             let (primary, other) = (primary.clone(), name.clone());
             out.push(Problem::TwoWritable { primary, other });
         }
-        out.extend(of_replica(case, primary, server, facts).into_iter().filter(|_| !is_drained));
+        out.extend(of_replica(case, primary, name, facts).into_iter().filter(|_| !is_drained));
         let is_copied = is_asked_back && !rejoin::awaits_consent(case, name);
         let is_in_use = is_drained || hold::of(cluster, seen, name).is_some();
         out.extend(cannot_follow(case, name, facts).filter(|_| !is_in_use && !is_copied));
@@ -488,12 +486,9 @@ fn of_server(case: Case<'_>, server: &ServerDefinition) -> Vec<Problem> {
 
 /// Why the managers do not get on with a server that they are taking back.
 fn unhealed(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Problem> {
-    let Case { view, cluster, .. } = case;
+    let Case { cluster, .. } = case;
     let member = cluster.members.get(server).filter(|it| it.standing != Standing::Member)?;
     let problem = |why: String, way| Some(Problem::Unhealed { server: server.clone(), why, way });
-    let refusal = |discard| {
-        rejoin::plan(view, &cluster.definition.name, server, discard).refusals.into_iter().next()
-    };
     match next {
         // A host that does not answer is a problem of its own.
         Next::Retry(_) if hosts::is_silent(case, server) => None,
@@ -504,12 +499,17 @@ fn unhealed(case: Case<'_>, server: &ServerName, next: &Next) -> Option<Problem>
             let lines = lines.filter(|it| !it.starts_with("failed at "));
             problem(Vec::from_iter(lines).join("; "), WayOut::Cause)
         }
-        Next::NeedsOperator(Cause::CopyRefused) => match refusal(Discard::All) {
+        Next::NeedsOperator(Cause::CopyRefused) => match rejoin_refusal(case, server, Discard::All)
+        {
             Some(why) => problem(why, WayOut::Cause),
-            None => problem(refusal(Discard::Proved)?, WayOut::DiscardAll),
+            None => problem(rejoin_refusal(case, server, Discard::Proved)?, WayOut::DiscardAll),
         },
         _ => None,
     }
+}
+
+pub(super) fn rejoin_refusal(case: Case<'_>, name: &ServerName, loss: Discard) -> Option<String> {
+    rejoin::plan(case.view, &case.cluster.definition.name, name, loss).refusals.into_iter().next()
 }
 
 /// Names the rebuild of a server that replication cannot bring level with the primary.
@@ -547,23 +547,20 @@ const SILENT: Micros = Micros(3_000_000);
 fn of_replica(
     case: Case<'_>,
     primary: &ServerName,
-    server: &ServerDefinition,
+    name: &ServerName,
     facts: &ServerFacts,
 ) -> Vec<Problem> {
     let Case { cluster, seen, .. } = case;
+    let link = facts.replica.as_ref();
+    let direct =
+        cluster.definition.server(primary).filter(|it| link.is_some_and(|link| link.follows(it)));
     // A server rejoins only once its receiver has connected.
-    let fails_to_rejoin =
-        facts.replica.as_ref().zip(cluster.definition.server(primary)).is_some_and(
-            |(link, source)| {
-                link.follows(source)
-                    && link.receiver == Receiver::Connecting
-                    && link.receiver_error.is_some()
-            },
-        );
-    if cluster.attempt.is_some() || !has_rejoined(cluster, &server.name) && !fails_to_rejoin {
+    let fails_to_rejoin = direct.is_some()
+        && link
+            .is_some_and(|it| it.receiver == Receiver::Connecting && it.receiver_error.is_some());
+    if cluster.attempt.is_some() || !has_rejoined(cluster, name) && !fails_to_rejoin {
         return Vec::new();
     }
-    let name = &server.name;
     let broken = |why: String| Problem::ReplicaBroken { server: name.clone(), why };
     let Some(replica) = &facts.replica else {
         return vec![broken(match facts.conditions.outside_channels.first() {
@@ -575,7 +572,6 @@ fn of_replica(
     };
     let (mut out, mut faults) = (Vec::new(), Vec::new());
     let declared = cluster.definition.source_for(name, primary).map_or(primary, |it| &it.name);
-    let direct = cluster.definition.server(primary).filter(|it| replica.follows(it));
     match chain::relay_in_use(cluster, primary, (name, facts)).or(direct) {
         Some(source) if source.name == *declared => {}
         Some(source) => out.push(Problem::RelayBypassed {

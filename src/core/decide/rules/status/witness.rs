@@ -53,17 +53,13 @@ pub fn list<'a>(view: &'a View, name: &ClusterName) -> Vec<Report<'a>> {
         // Only a probe of the primary that is older than the witness's shows transactions that the witness lacks,
         // unless the witness is disconnected or stays behind the other receivers.
         let is_slow = case.seen.receive_rates.get(name).is_some_and(|it| it.time_left().0 > 0);
-        let is_newer = |at| case.seen.witnesses.get(name).is_some_and(|it| it.at >= at);
-        let is_late = |it: &&crate::model::WitnessCopy| {
-            !it.is_connected || is_slow || primary.is_some_and(|it| is_newer(it.at))
-        };
-        let lag = primary.and_then(|it| it.seen.as_ref().ok()).zip(copy(case, name)).map(
-            |(primary, copy)| {
-                Some(copy)
-                    .filter(is_late)
-                    .map_or(0, |it| primary.executed.beyond(&it.holding.received).about())
-            },
-        );
+        let probe = case.seen.witnesses.get(name);
+        let is_newer = probe.zip(primary).is_some_and(|(own, primary)| own.at >= primary.at);
+        let both = primary.and_then(|it| it.seen.as_ref().ok()).zip(copy(case, name));
+        let lag = both.map(|(primary, copy)| match !copy.is_connected || is_slow || is_newer {
+            true => primary.executed.beyond(&copy.holding.received).about(),
+            false => 0,
+        });
         Report {
             definition: &record.definition,
             role: role(case, name),
@@ -114,14 +110,11 @@ pub(crate) fn problems(case: Case<'_>) -> Vec<Problem> {
                 (fault.why.clone(), Some(fault.kind))
             }
             (_, _) if !has_primary => return None,
-            (_, _)
-                if plaintext::obstacle(case).is_some()
-                    && !readiness::lacks_witness_account(case, name) =>
-            {
-                (plaintext::obstacle(case)?, Some(WitnessFaultKind::Source))
-            }
             (_, _) if readiness::lacks_witness_account(case, name) => {
                 (format!("its account {account} does not exist"), Some(WitnessFaultKind::Login))
+            }
+            (_, _) if plaintext::obstacle(case).is_some() => {
+                (plaintext::obstacle(case)?, Some(WitnessFaultKind::Source))
             }
             (_, _)
                 if found.is_some_and(|it| {

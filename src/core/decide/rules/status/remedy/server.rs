@@ -11,6 +11,7 @@ use crate::{
                 next::{Awaited, Cause, Next},
                 reach, start,
             },
+            status::problem::rejoin_refusal,
         },
     },
     model::{
@@ -79,7 +80,6 @@ pub(super) fn of_refusing(primary: &ServerName) -> Advice {
 fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice> {
     let start_replica = || Action::Sql("START REPLICA".into());
     Some(match cause {
-        Cause::NotOwn | Cause::ByHand => return None,
         Cause::NoRequest | Cause::CopyRefused => return of_request(case, server, None),
         Cause::Paused => {
             now(Action::Resume, "The managers wait while the cluster is paused. Run {}.")
@@ -115,7 +115,7 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
                 start_replica(),
                 "Remove the cause of the applier's error, and run {} on SERVER.",
             );
-            match refusal(case, server, Discard::All) {
+            match rejoin_refusal(case, server, Discard::All) {
                 Some(_) => repair,
                 None => repair.or(
                     Action::Rejoin(Discard::All),
@@ -140,7 +140,7 @@ fn of_cause(case: Case<'_>, server: &ServerName, cause: Cause) -> Option<Advice>
         Cause::Uncompared if case.cluster.is_primary(server) => now(Action::Verify, "Run {}.")
             .or(Action::Repair, "If the rows differ, switch over to a server that has not crashed.")
             .or(Action::Accept, "If you have checked the rows yourself, run {}."),
-        Cause::Uncompared => return None,
+        Cause::Uncompared | Cause::NotOwn | Cause::ByHand => return None,
         Cause::Interval => {
             now(Action::EndInterval, "If you know why the last primary failed, run {}.")
         }
@@ -181,11 +181,6 @@ fn of_hold(case: Case<'_>, server: &ServerName) -> Advice {
     })
 }
 
-fn refusal(case: Case<'_>, server: &ServerName, discard: Discard) -> Option<String> {
-    let plan = rejoin::plan(case.view, &case.cluster.definition.name, server, discard);
-    plan.refusals.into_iter().next()
-}
-
 /// The mildest `conclave rejoin` that the managers would accept. `None`: the problem's own remedy has it, and says more.
 pub(super) fn of_request(
     case: Case<'_>,
@@ -202,8 +197,8 @@ pub(super) fn of_request(
         return of_cause(case, server, Cause::Down);
     }
     let mut discards = [Discard::Nothing, Discard::Proved, Discard::All].into_iter();
-    let Some(discard) = discards.find(|it| refusal(case, server, *it).is_none()) else {
-        let why = refusal(case, server, Discard::All)?;
+    let Some(discard) = discards.find(|it| rejoin_refusal(case, server, *it).is_none()) else {
+        let why = rejoin_refusal(case, server, Discard::All)?;
         let advice = Advice::from("First remove the reason against a rejoin:").quote(why + ".");
         return Some(advice).filter(|_| !matches!(problem, Some(Problem::Errant { .. })));
     };
@@ -257,10 +252,9 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
         let advice = of_next(case, server, &next).filter(|_| !hosts::is_silent(case, server))?;
         let rank = match next {
             Next::Retry(_) | Next::Wait(Awaited::Primary | Awaited::OtherServer, _) => return None,
-            Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) if !advice.has_command() => {
-                return None;
+            Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) => {
+                advice.has_command().then_some(2)?
             }
-            Next::NeedsOperator(Cause::NoRequest | Cause::CopyRefused) => 2,
             Next::NeedsOperator(_) => 1,
             _ => 0,
         };
