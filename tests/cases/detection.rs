@@ -103,7 +103,7 @@ fn sockets_of_a_killed_primary_close_before_its_memory_is_free_and_those_of_a_st
     let is_watched = || bash("grep -qs '^await-exit' /proc/[0-9]*/comm").status.success();
     stand::wait("a watcher on db1", is_watched);
     let mut large = db1.session().unwrap();
-    for number in 0..20 {
+    for number in 0..40 {
         large.sql(SOON, &format!("SET @v{number} = REPEAT('x', 50000000)")).unwrap();
     }
 

@@ -9,6 +9,8 @@ exec $enter perl -e '
 my $pid = shift;
 $0 = "await-exit $pid";
 alarm 3600;
+# A busy host must not delay this process.
+setpriority(0, 0, -20);
 sub quit { print "@_\n"; exit }
 # sock_diag(7). A request for one socket names it by its cookie, which the kernel never uses again.
 my ($LIST, $DESTROY, $LISTENS, $NO_SUCH_SOCKET) = (20, 21, 10, -2);
