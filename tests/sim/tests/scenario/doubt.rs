@@ -90,13 +90,15 @@ fn candidate_that_gets_the_empty_transaction_from_its_donor_is_in_doubt_too() {
 
 #[test]
 fn no_report_denies_the_loss_of_a_skipped_or_a_compared_row() {
-    for story in [
-        "quorum; given skipped_transaction on db2; then kill",
-        "quorum+mariadb; given skipped_transaction on db2 db3; then kill",
-        "quorum; given compared_unlogged_row on db1; then lost_host",
+    for (story, promotions) in [
+        ("quorum; given skipped_transaction on db2; then kill", 1),
+        ("quorum+mariadb; given skipped_transaction on db2; then kill", 1),
+        // Both replicas are found to differ, so the operator starts the primary again.
+        ("quorum+mariadb; given skipped_transaction on db2 db3; then kill", 0),
+        ("quorum; given compared_unlogged_row on db1; then lost_host", 1),
     ] {
         let (outcome, _) = search::play(&story.parse().unwrap(), false).unwrap();
-        assert_eq!((outcome.promotions, outcome.violations), (1, vec![]), "{story}");
+        assert_eq!((outcome.promotions, outcome.violations), (promotions, vec![]), "{story}");
     }
 }
 

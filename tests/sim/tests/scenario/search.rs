@@ -141,11 +141,12 @@ fn status_promises_no_failover_that_would_wait_for_a_backup() {
     }
 }
 
+/// MySQL logs the emptying of a MEMORY table like a person's `TRUNCATE`.
 #[test]
-fn rolling_restart_with_a_memory_table_leaves_a_candidate() {
-    let story =
-        "fenced; given memory_table on db1; during rolling_restart on db3 after 4; then kill";
-    assert_eq!(holds(story).remedies, [""; 0]);
+fn rolling_restart_with_a_memory_table_leaves_a_candidate_where_errant_row_changes_may_spread() {
+    let story = "given memory_table on db1; during rolling_restart on db3 after 4; then kill";
+    assert_eq!(holds(&format!("best_effort; {story}")).remedies, [""; 0]);
+    assert_eq!(holds(&format!("fenced; {story}")).promotions, 0);
 }
 
 #[test]
