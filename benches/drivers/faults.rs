@@ -36,7 +36,7 @@ pub fn measure(lab: &Lab, group: &Group<'_>, runs: usize) -> anyhow::Result<Valu
     for fault in ["switchover", "kill", "host_lost"] {
         let mut found: [Vec<Run>; 2] = Default::default();
         for _ in 0..runs {
-            group.wait_healthy(SOON)?;
+            group.restart_until_healthy(SOON)?;
             // The cluster is healthy before a rebuilt replica has caught up.
             lab.await_replicas(&primary(group)?, SOON)?;
             await_all()?;

@@ -279,7 +279,7 @@ fn measure(args: &Args, program: &Path) -> anyhow::Result<Figures> {
             }
         }
     }
-    let cluster = group.wait_healthy(SOON)?;
+    let cluster = group.restart_until_healthy(SOON)?;
     let false_failovers = cluster["epoch"].as_u64().unwrap_or(0).saturating_sub(runs.len() as u64);
     let histories = writers.into_iter().map(Writer::stop).collect::<Result<Vec<_>, _>>()?;
     let primary = lab.host(cluster["primary"].as_str().context("a primary")?)?;
@@ -349,21 +349,21 @@ fn one(
 ) -> anyhow::Result<Run> {
     let fault = args.fault;
     lab.delay_round_trips(args.round_trip_ms)?;
-    let healthy = group.wait_healthy(SOON)?;
+    let healthy = group.restart_until_healthy(SOON)?;
     let from = healthy["primary"].as_str().context("a primary")?.to_owned();
     let epoch = healthy["epoch"].as_u64().context("an epoch")?;
     let leader = group.leader()?.context("a leader")?;
     let host = lab.host(&from)?;
     let _pool = args.pool_gb.map(|gigabytes| pool::warm(&host, gigabytes)).transpose()?;
     if args.pool_gb.is_some() {
-        group.wait_healthy(SOON)?;
+        group.restart_until_healthy(SOON)?;
     }
     await_writes(writers)?;
     // The cluster is healthy before the last primary has caught up. The fault `backlog` measures lagging replicas.
     lab.await_replicas(&from, SOON)?;
     if args.binlog_mb > 0 {
         fill_binlogs(lab, &from, args.binlog_mb)?;
-        group.wait_healthy(SOON)?;
+        group.restart_until_healthy(SOON)?;
     }
     let build = || backlog::build(lab, &from, args.backlog, args.shared_cores);
     let backlog = (fault == Fault::Backlog).then(build).transpose()?;

@@ -719,6 +719,26 @@ impl<'a> Group<'a> {
         self.wait_cluster("waiting for a healthy cluster", limit, is_healthy)
     }
 
+    /// [`Group::wait_healthy`], with each restart that status asks for. The managers may give a server that was rebuilt by hand
+    /// a new identity.
+    ///
+    /// # Errors
+    /// As [`Group::wait_healthy`], or the server does not start.
+    pub fn restart_until_healthy(&self, limit: Duration) -> Result<Value> {
+        let asked = |cluster: &Value| {
+            let mut problems = cluster["problems"].as_array()?.iter();
+            let problem = problems.find(|it| it["code"] == "problem.awaits_restart")?;
+            problem["server"].as_str().map(str::to_owned)
+        };
+        let is_due = |it: &Value| asked(it).is_some() || is_healthy(it);
+        let cluster = self.wait_cluster("waiting for a healthy cluster", limit, is_due)?;
+        let Some(name) = asked(&cluster) else { return Ok(cluster) };
+        let server = self.lab.host(&name)?;
+        server.kill_mysqld()?;
+        server.start_mysqld()?;
+        self.wait_healthy(limit)
+    }
+
     fn wait_listening(&mut self, limit: Duration) -> Result<()> {
         let until = Instant::now() + limit;
         let started: Vec<String> = self.managers.keys().cloned().collect();
