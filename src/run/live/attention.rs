@@ -29,7 +29,7 @@ const PACING: Micros = Micros(10_000_000);
 /// A signal to the tasks of one cluster.
 #[derive(Clone, Copy)]
 pub(in crate::run) enum Bell {
-    /// A suspicion has begun or was reported, stretched pauses must end, or an operator waits.
+    /// A suspicion has begun or was reported, or stretched pauses must end.
     Alarm,
     /// The same, or a ping is slow.
     Poll,
@@ -74,10 +74,9 @@ impl Signals {
         was_resting
     }
 
-    /// Ends the pauses of the polls and of the leader's audits.
     pub(super) fn poll_now(&mut self) {
         if !self.end_rest() {
-            self.ring_alarm();
+            self.bells.ring(Bell::Poll);
         }
     }
 
@@ -129,11 +128,6 @@ impl Live {
         now: Mono,
     ) -> watch::Receiver<u64> {
         self.lock(now).signals(cluster).bells.rings[bell as usize].subscribe()
-    }
-
-    /// Has the servers of a cluster polled and audited now.
-    pub(in crate::run) fn poll_now(&self, cluster: &ClusterName) {
-        self.held().signals(cluster).poll_now();
     }
 
     pub(in crate::run) fn turns(&self, place: &Place) -> Arc<Mutex<()>> {
