@@ -15,5 +15,5 @@ fn main() -> ExitCode {
         unsafe { std::env::set_var(KEPT_BUFFER.0, KEPT_BUFFER.1) };
     }
     conclave::contain::abort_on_other_panics();
-    conclave::cli::main(|config| Box::pin(conclave::run::manager(config)))
+    conclave::cli::main(conclave::run::manager)
 }

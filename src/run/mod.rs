@@ -48,7 +48,7 @@ mod verify;
 mod witness;
 mod witness_poll;
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
 use anyhow::Context;
 use conclave_core::{
@@ -95,7 +95,12 @@ const FILES: u64 = 65_536;
 ///
 /// # Errors
 /// It could not start, or its storage failed: one sentence with what to do.
-pub async fn manager(config: ManagerConfig) -> anyhow::Result<()> {
+pub fn manager(config: ManagerConfig) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> {
+    // The crate that boxes a future compiles its code. In `main.rs` that takes minutes more.
+    Box::pin(run_manager(config))
+}
+
+async fn run_manager(config: ManagerConfig) -> anyhow::Result<()> {
     allow_many_files();
     let is_part = config.part.is_some();
     let secrets = Arc::new(match &config.part {
