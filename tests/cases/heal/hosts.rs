@@ -22,6 +22,8 @@ fn host_like_centos_7_gets_a_copy_and_no_step_flushes_every_disk() {
         with_waiting(lab, &db1, &insert(2), || kill(&db1));
         let second = replaced(lab, group, "db1");
         healing::wait_healed(lab, group).unwrap();
+        let timeout = db1.systemctl(&["show", "-p", "TimeoutStartUSec", "mysql"]).unwrap();
+        assert_eq!(timeout, "TimeoutStartUSec=infinity", "a crash recovery may take any time");
 
         install(&second, "truncate", "exit 1");
         wait_way_back(group, "`truncate -s 8 -- file` fails");

@@ -13,7 +13,9 @@ put() {
   mkdir -p "$folder" && printf %s "$2" >"$folder/$1.new" && flush "$folder/$1.new" && mv -f "$folder/$1.new" "$folder/$1" && flush "$folder"
 }
 rm -f "$folder/primary-by-conclave.since"
+# A start timeout would kill a long crash recovery, and each later start would repeat that recovery.
 put wait-by-conclave.sh "$script" && put wait-by-conclave.conf "[Service]
+TimeoutStartSec=0
 ExecStartPre=+/bin/sh -c '/bin/sh \"\$\$0\"; exit 0' /etc/systemd/system/%n.d/wait-by-conclave.sh
 " && put command-by-conclave "$(command_of "${found##* }" | tr '\0' '\n')
 " && put primary-by-conclave "$log_bin
@@ -21,5 +23,6 @@ $log
 $found
 " || exit 1
 is_loaded() { timeout 5 systemctl show -p ExecStartPre -- "$id" | grep -qF wait-by-conclave.sh; }
-is_loaded || { timeout 10 systemctl daemon-reload && is_loaded; } || { echo "systemd did not load $folder/wait-by-conclave.conf"; exit 1; }
+is_stale() { timeout 5 systemctl show -p NeedDaemonReload -- "$id" | grep -qx NeedDaemonReload=yes; }
+{ is_loaded && ! is_stale; } || { timeout 10 systemctl daemon-reload && is_loaded; } || { echo "systemd did not load $folder/wait-by-conclave.conf"; exit 1; }
 echo "after a crash, $id waits for the managers for at most 30 s"
