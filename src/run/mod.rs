@@ -37,6 +37,7 @@ mod publish;
 mod rehearsal;
 mod rejected;
 mod reload;
+mod relogin;
 mod rivals;
 mod routes;
 mod serve;
@@ -207,6 +208,7 @@ async fn run_manager(config: ManagerConfig) -> anyhow::Result<()> {
         background.spawn(alerts::Alerts { service, hooks, port }.run());
     }
     background.spawn(publish::Publishers { port, node: node.clone(), live: live.clone() }.run());
+    background.spawn(relogin::run(logins.clone()));
     background.spawn(logins.run());
     background.spawn(server_keys::run(node.clone(), live.clone(), mysql.clone()));
     background.spawn(verify::run(node.clone(), handle));

@@ -179,6 +179,8 @@ pub struct ClusterView {
     pub disks: BTreeMap<ServerName, (Mono, Result<(), String>)>,
     /// Whether this manager is logged in to each server's host, or why not; missing: not tried yet.
     pub logins: BTreeMap<ServerName, Result<(), String>>,
+    /// When this manager began its last finished login to the host of a former primary that had just returned.
+    pub relogins: BTreeMap<ServerName, Mono>,
     /// The hosts that have answered the last login, with another host key or with a refusal of the account.
     pub denied_logins: BTreeSet<ServerName>,
     /// When this manager sent an SSH keepalive to the host of a suspected primary, while it is unanswered.

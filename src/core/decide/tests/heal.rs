@@ -6,12 +6,18 @@ use super::{facts_of, repairs, seen};
 use crate::{
     decide::{
         Move, View,
-        rules::{repair::rejoin, status::remedy},
+        case::Case,
+        rules::{
+            repair::{rejoin, rewind, tasks},
+            server::next::{Awaited, Next},
+            status::remedy,
+        },
+        view::Contact,
     },
     fixture::*,
     model::{
-        Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, Stage, StepEvidence,
-        StepOutcome,
+        Assumption, Discard, Doubt, Epoch, Findings, Micros, OrderlyStop, Outcome, Saved, Stage,
+        StepEvidence, StepKind, StepOutcome, Supervision, advice::Goal,
     },
     state::{Command, Standing},
 };
@@ -74,7 +80,7 @@ fn inherited_record_starts_no_server_and_copies_none() {
     let wants_copy = |group: &Group| {
         let mut view = view_of(group);
         seen(&mut view).observations.insert(name(1), look(1, replica_facts(1, 2, run(1, 9))));
-        let case = crate::decide::case::Case::of(&view, &"app1".into()).unwrap();
+        let case = Case::of(&view, &"app1".into()).unwrap();
         crate::decide::rules::repair::heal::is_in_doubt(
             case,
             &name(3),
@@ -264,4 +270,66 @@ fn failed_probe_of_a_new_primary_is_no_reason_to_advise_a_failover() {
     seen(&mut view).hearing.insert(name(3), Hearing::Hears { age: Micros(1) });
     let too_few = Refusal::TooFewAckers { candidate: name(3), left: 0, acks: 1 };
     assert!(!remedy::of_refusal(&view, &cluster, &too_few).has_command());
+}
+
+/// db1 has answered again for a moment, and one of its commits waits. Its last SSH login failed during the partition.
+fn back_from_partition(heals: bool) -> View {
+    let mut group = replaced();
+    let policy = &mut group.cluster_mut().definition.policy;
+    (policy.heal, policy.assume) = (heals, [Assumption::TransactionalTables].into());
+    let member = group.cluster_mut().members.get_mut(&name(1)).unwrap();
+    member.way_back.delays_start = true;
+    member.traits.supervision = Some(Supervision::Unit {
+        name: "mysql.service".into(),
+        kill_signal: "9".into(),
+        has_stop_command: false,
+        restarts: true,
+        lacks_control: false,
+        has_old_systemd: false,
+    });
+    let mut facts = primary_facts(1, run(1, 9));
+    let semi_sync = facts.semi_sync.as_mut().unwrap();
+    (semi_sync.source_enabled, semi_sync.waiting) = (true, 1);
+    let mut view = view_of(&group);
+    let contact = Contact { since: NOW.minus(Micros(500_000)), took: Micros(0) };
+    seen(&mut view).observations.insert(name(1), look(1, facts));
+    seen(&mut view).contacts.insert(name(1), contact);
+    seen(&mut view).logins.insert(name(1), Err("no answer in time".into()));
+    view
+}
+
+fn next_of_db1(view: &View) -> Next {
+    tasks::of_server(Case::of(view, &"app1".into()).unwrap(), &name(1))
+}
+
+#[test]
+fn login_that_failed_during_a_partition_does_not_cost_the_rewind() {
+    let waits = Next::Wait(Awaited::Probe, Goal::Close);
+    let mut view = back_from_partition(true);
+    assert_eq!(next_of_db1(&view), waits);
+    seen(&mut view).relogins.insert(name(1), NOW.minus(Micros(600_000)));
+    assert_eq!(next_of_db1(&view), waits, "that login began before the server's return");
+    seen(&mut view).logins.insert(name(1), Ok(()));
+    assert!(matches!(next_of_db1(&view), Next::Run(StepKind::Fence { .. })));
+
+    let mut closed = back_from_partition(true);
+    facts_of(&mut closed, 1).offline = true;
+    assert!(matches!(next_of_db1(&closed), Next::Run(StepKind::Fence { .. })));
+}
+
+#[test]
+fn demotion_waits_for_a_login_only_briefly_and_only_while_commits_wait() {
+    let demotion = Next::Run(StepKind::MakeReadOnly);
+    let changes: [fn(&mut View); 4] = [
+        |view| _ = seen(view).relogins.insert(name(1), NOW.minus(Micros(400_000))),
+        |view| seen(view).contacts.get_mut(&name(1)).unwrap().since = NOW.minus(rewind::LOGIN_WAIT),
+        |view| facts_of(view, 1).semi_sync.as_mut().unwrap().waiting = 0,
+        |view| facts_of(view, 1).semi_sync.as_mut().unwrap().source_enabled = false,
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        let mut view = back_from_partition(true);
+        change(&mut view);
+        assert_eq!(next_of_db1(&view), demotion, "change {number}");
+    }
+    assert_eq!(next_of_db1(&back_from_partition(false)), demotion);
 }

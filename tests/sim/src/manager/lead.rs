@@ -300,6 +300,7 @@ impl World {
         }
         for (server, login) in logins {
             seen.tried(Route::Host(server.clone()), login.is_ok(), now);
+            seen.relogins.insert(server.clone(), now);
             seen.logins.insert(server, login);
         }
     }

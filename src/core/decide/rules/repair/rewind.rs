@@ -8,11 +8,11 @@ use crate::{
             failover::{gate, order},
             server::{copy, fault::Fault, fitness, identity, member, traits, variables},
         },
-        view::View,
+        view::{ClusterView, View},
     },
     model::{
-        Assumption, ClusterName, GtidSet, HostFault, Micros, Obstacle, Refusal, Route, ServerFacts,
-        ServerName, StepKind, StepRecord, Supervision,
+        Assumption, ClusterName, GtidSet, HostFault, Micros, Mono, Obstacle, Refusal, Route,
+        ServerFacts, ServerName, StepKind, StepRecord, Supervision,
         crash::Redo,
         identity::{Renewal, server_id},
         rewind::{Miss, Rewind, RewindTask, Succession},
@@ -22,6 +22,9 @@ use crate::{
 
 /// A primary that this manager has not reached for so long, without a failover, may start.
 const UNDECIDED: Micros = Micros(5_000_000);
+
+/// The demotion of a former primary that answers again waits at most so long for a new SSH login.
+pub const LOGIN_WAIT: Micros = Micros(4_000_000);
 
 /// Why the managers would not rewind a server after its crash as the primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -271,13 +274,32 @@ pub(crate) fn applies(case: Case<'_>, server: &ServerName) -> Option<Succession>
 
 /// Whether healing kills a former primary whose commits still wait. Making it read-only would commit them.
 pub(crate) fn needs_kill(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
+    // A server that its guard has closed can wait for SSH without a limit.
+    (facts.offline || !matches!(case.seen.logins.get(server), Some(Err(_))))
+        && prefers_kill(case, server, facts)
+}
+
+/// Whether a new SSH login decides between that kill and a demotion. The server acknowledges no commit meanwhile.
+pub(crate) fn awaits_login(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
+    has_outdated_login(case.seen, server, case.view.now) && prefers_kill(case, server, facts)
+}
+
+/// Whether the server has just begun to answer again, and the failure of its SSH login may date from the outage.
+pub fn has_outdated_login(seen: &ClusterView, server: &ServerName, now: Mono) -> bool {
+    matches!(seen.logins.get(server), Some(Err(_)))
+        && seen.contacts.get(server).is_some_and(|contact| {
+            now.since(contact.since) < LOGIN_WAIT
+                && seen.relogins.get(server).is_none_or(|began| *began < contact.since)
+        })
+}
+
+/// The conditions of the kill, apart from the SSH login.
+fn prefers_kill(case: Case<'_>, server: &ServerName, facts: &ServerFacts) -> bool {
     let has_failed =
         |it: &StepRecord| it.goal == StepKind::MakeReadOnly || order::failures(it) >= order::TRIES;
     case.cluster.definition.policy.heal
         && case.cluster.pause.is_none()
         && facts.semi_sync.as_ref().is_some_and(|it| it.source_enabled && it.waiting > 0)
-        // After a partition, mysqld answers before the next SSH login. A server that its guard has closed can wait for that.
-        && (facts.offline || !matches!(case.seen.logins.get(server), Some(Err(_))))
         && !case.cluster.repairs.get(server).is_some_and(has_failed)
         && applies(case, server).is_some()
 }

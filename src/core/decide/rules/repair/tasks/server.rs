@@ -242,6 +242,9 @@ fn demotion(
             None => Next::NeedsOperator(Cause::Unfenced),
         });
     }
+    if rewind::awaits_login(case, server, facts) {
+        return Some(Next::Wait(Awaited::Probe, Goal::Close));
+    }
     // An unfinished demotion may have left the server in `offline_mode`, so it is finished first.
     let is_half_read_only = cluster.repairs.get(server).is_some_and(|repair| {
         repair.goal == StepKind::MakeReadOnly && !repair.runs.is_empty() && facts.offline
