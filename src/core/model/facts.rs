@@ -857,6 +857,12 @@ impl ServerFacts {
         is_on && self.semi_sync.as_ref().is_some_and(|semi_sync| semi_sync.replica_active)
     }
 
+    /// Whether both servers have the plugins that this one needs to acknowledge the commits of `source`.
+    pub fn has_plugins_to_acknowledge(&self, source: &ServerFacts) -> bool {
+        self.semi_sync.as_ref().is_some_and(|it| it.has_replica)
+            && source.semi_sync.as_ref().is_some_and(|it| it.has_source)
+    }
+
     /// The transactions that it has from the sources of its outside channels.
     pub fn received_from_outside(&self) -> GtidSet {
         let channels = self.conditions.outside_channels.iter();

@@ -381,6 +381,25 @@ fn follow_brings_a_replica_over_step_by_step() {
 }
 
 #[test]
+fn repair_of_an_acker_ends_once_it_replicates_if_a_plugin_is_missing() {
+    let source_only = SemiSync { has_source: true, ..SemiSync::default() };
+    let both = SemiSync { has_replica: true, ..source_only.clone() };
+    for (ours, theirs) in
+        [(None, Some(both.clone())), (Some(source_only), Some(both.clone())), (Some(both), None)]
+    {
+        let source = ServerFacts { semi_sync: theirs, ..primary_facts(3, run(1, 9)) };
+        let seen = BTreeMap::from([(name(3), source)]);
+        let of = |is_repair, facts: ServerFacts| {
+            let order = StepOrder { primary: Some(name(3)), is_repair, ..order(2, follow(true)) };
+            next(&order, &ServerFacts { semi_sync: ours.clone(), ..facts }, &seen, &after(1))
+        };
+        assert_eq!(of(true, replica_of(3, off)), Next::Act(SqlAction::StartReplica));
+        assert_eq!(of(true, replica_of(3, |_| {})), Next::Met);
+        assert_ne!(of(false, replica_of(3, |_| {})), Next::Met, "a failover needs its acker");
+    }
+}
+
+#[test]
 fn what_a_donor_would_execute_only_later_is_taken_from_its_relay_logs() {
     let goal = || StepKind::CatchUp { donor: name(3), target: run(1, 12) };
     let donor = |lag: u64, executed: u64| {

@@ -353,3 +353,22 @@ fn receiver_of_an_acker_without_the_semi_sync_plugin_is_left_running() {
         assert_eq!(super::repairs(&view).len(), tasks);
     }
 }
+
+#[test]
+fn acker_is_not_made_to_acknowledge_while_it_or_the_primary_lacks_the_plugin() {
+    for receiver in [Receiver::Connecting, Receiver::On] {
+        for (bare, tasks) in [(None, 1), (Some(1), 0), (Some(3), 0)] {
+            let mut view = view(&Group::adopted(), healthy());
+            seen(&mut view).absent.insert(name(3), NOW.minus(Millis(4_000)));
+            let facts = super::facts_of(&mut view, 3);
+            facts.semi_sync.as_mut().unwrap().replica_active = false;
+            link(facts).receiver = receiver.clone();
+            link(facts).options.connect_retry_s = 60;
+            if let Some(server) = bare {
+                super::facts_of(&mut view, server).semi_sync = None;
+            }
+            let follows = moves(&view).into_iter().filter(|it| it == "plan follow db3");
+            assert_eq!(follows.count(), tasks, "{receiver:?}, {bare:?}");
+        }
+    }
+}

@@ -102,9 +102,11 @@ pub(super) fn follow(
         && (acker || order.step_options.is_uncounted)
         && facts.can_fetch_its_own()
         && !theirs.executed.of_origins(&[&facts.uuid]).is_subset(&facts.executed);
-    let acker = acker || lacks_own;
+    // Without a semi-sync plugin, a repair task can only restore replication. Another task follows the installation.
+    let lacks_plugin = order.is_repair && acker && !facts.has_plugins_to_acknowledge(theirs);
+    let acker = acker && !lacks_plugin || lacks_own;
     // Outside `quorum` mode semi-sync is the user's own, and its flag stays.
-    let is_own = order.step_options.is_uncounted && !acker;
+    let is_own = (order.step_options.is_uncounted || lacks_plugin) && !acker;
     let flag = acker || is_own && facts.semi_sync.as_ref().is_some_and(|it| it.replica_enabled);
     if let Some(next) = repoint.configure(theirs, flag, options, run) {
         return next;

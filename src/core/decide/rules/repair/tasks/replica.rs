@@ -86,10 +86,13 @@ pub(super) fn repair(
                 .map(|semi_sync| semi_sync.replica_enabled);
             let is_acker = is_acker(case, primary, server);
             let is_logged = cluster.primary_term().is_some_and(|r| r.ackers.contains(server));
+            // No task makes it acknowledge before `cluster harden` has installed the plugins.
+            let lacks_plugin = is_acker
+                && case.facts(&source.name).is_some_and(|it| !facts.has_plugins_to_acknowledge(it));
+            let has_right_flag = flag.is_none_or(|on| on == is_acker)
+                && !ackers::is_flagged_in_vain(case.view, seen, (server, facts), is_acker);
             let is_flagged = !cluster.definition.mode.counts_acks()
-                || flag.is_none_or(|on| on == is_acker)
-                    && is_logged == is_acker
-                    && !ackers::is_flagged_in_vain(case.view, seen, (server, facts), is_acker);
+                || is_logged == is_acker && (has_right_flag || lacks_plugin);
             let is_shut_out = ackers::is_shut_out(case, primary, (server, facts));
             // An interrupted change of the channel is finished, whatever became of its step. A step that an operator
             // requested stays on record with the reason for its failure.
@@ -101,7 +104,7 @@ pub(super) fn repair(
                 || is_half
                 || is_denied
                 || facts.fails_at_alias()
-                || ackers::oversleeps(case, server, replica)
+                || !lacks_plugin && ackers::oversleeps(case, server, replica)
         }
     };
     if !is_misconfigured {
