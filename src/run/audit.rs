@@ -32,7 +32,7 @@ impl Supervisor {
     async fn audit_server(&self, state: &State, cluster: &ClusterName, server: &ServerName) {
         let mut alarm = self.live.alarm(cluster, SystemClock.now());
         let (mut is_woken, mut is_new_leader, mut can_connect) = (false, false, true);
-        let mut setup_due = Mono::default();
+        let (mut setup_due, mut setup_at) = (Mono::default(), Mono::default());
         for round in 0.. {
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
@@ -49,11 +49,19 @@ impl Supervisor {
             // A witness is admitted only after an audit has found its account.
             let awaits_accounts =
                 agreed.is_primary(server) && agreed.witnesses.values().any(|it| !it.is_admitted);
+            // A routine waits until an audit shows the effect of its last step.
+            let has_stepped = agreed.running_routine().is_some()
+                && agreed.attempt.is_none()
+                && self
+                    .live
+                    .with_probes(cluster, |seen| seen.ended.values().any(|at| *at > setup_at));
             let is_wanted = std::mem::take(&mut is_new_leader)
                 || self.live.is_asked(cluster)
                 || self.live.with_probes(cluster, |seen| seen.is_setup_outdated(server))
-                || awaits_accounts;
+                || awaits_accounts
+                || has_stepped;
             if is_wanted || round % SETUP_EVERY == 0 && began >= setup_due {
+                setup_at = SystemClock.now();
                 Box::pin(self.inspector().setup(&agreed, server)).await;
                 setup_due = began.plus(self.mysql.size(&at).between_account_lists());
             }

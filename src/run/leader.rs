@@ -379,6 +379,8 @@ impl Loop {
         self.stand_by(&order);
         let (world, live) = (self.world.clone(), self.live.clone());
         let key = (cluster.clone(), id);
+        let is_in_routine = order.is_repair
+            && self.group.get(&cluster).is_some_and(|it| it.running_routine().is_some());
         let handle = self.tasks.spawn(async move {
             let (goal, target) = (order.record.goal.code(), order.record.target.clone());
             tracing::info!(%cluster, step = %id, goal, server = %target, "step begins");
@@ -405,6 +407,10 @@ impl Loop {
             log_end(&end, &format!("{cluster} step {id} {goal} on {target}, {took}"));
             live.step_ended(&cluster, id, SystemClock.now());
             live.nobody_at(&cluster, left);
+            // The routine goes on only with probes that began after this step.
+            if is_in_routine {
+                live.poll_now(&cluster);
+            }
             Done::Step(cluster, id)
         });
         if let Some(former) = self.steps.insert(key, handle) {

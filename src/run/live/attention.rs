@@ -29,7 +29,7 @@ const PACING: Micros = Micros(10_000_000);
 /// A signal to the tasks of one cluster.
 #[derive(Clone, Copy)]
 pub(in crate::run) enum Bell {
-    /// A suspicion has begun or was reported, or stretched pauses must end.
+    /// A suspicion has begun or was reported, stretched pauses must end, or a dry run waits.
     Alarm,
     /// The same, or a ping is slow.
     Poll,
@@ -128,6 +128,11 @@ impl Live {
         now: Mono,
     ) -> watch::Receiver<u64> {
         self.lock(now).signals(cluster).bells.rings[bell as usize].subscribe()
+    }
+
+    /// Has the servers of a cluster polled now.
+    pub(in crate::run) fn poll_now(&self, cluster: &ClusterName) {
+        self.held().signals(cluster).poll_now();
     }
 
     pub(in crate::run) fn turns(&self, place: &Place) -> Arc<Mutex<()>> {

@@ -680,7 +680,11 @@ impl Live {
     pub fn want_survey(&self, cluster: &ClusterName) {
         self.count_dry_runs(cluster, 1);
         let mut inner = self.held();
-        inner.signals(cluster).poll_now();
+        let signals = inner.signals(cluster);
+        // A dry run waits for the audits too.
+        if !signals.end_rest() {
+            signals.ring_alarm();
+        }
         inner.touch(cluster);
     }
 
