@@ -229,8 +229,20 @@ impl Supervisor {
     /// Notes which server answers at each VIP, and the clients of that server.
     async fn vips(&self, state: &watch::Receiver<Arc<GroupState>>, cluster: &ClusterName) {
         let mut listed_at = std::collections::BTreeMap::<ServerName, Mono>::new();
+        let is_new = |group: &Arc<GroupState>| {
+            group.clusters.get(cluster).is_some_and(|it| it.primary().is_none())
+        };
+        let mut changes = state.clone();
         loop {
-            self.pace.routine(self.pace.now().stretched(VIP_CHECK, STRETCHED_VIP_CHECK)).await;
+            // `conclave join` waits for the first check, so that follows the adoption directly.
+            let awaits_adoption = is_new(&state.borrow());
+            if !awaits_adoption {
+                self.pace.routine(self.pace.now().stretched(VIP_CHECK, STRETCHED_VIP_CHECK)).await;
+            } else if changes.wait_for(|group| !is_new(group)).await.is_ok() {
+                self.pace.first().await;
+            } else {
+                return;
+            }
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let agreed = &*agreed;
             let Some(primary) = agreed.primary() else { continue };
