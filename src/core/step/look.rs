@@ -66,8 +66,9 @@ fn may_start_from(order: &StepOrder, facts: &ServerFacts) -> bool {
 }
 
 /// Whether clients wait for the step, and its goal needs no fact that a brief probe leaves out.
-fn is_brief(order: &StepOrder) -> bool {
-    goal::is_of_promotion(order) || !order.is_repair && order.record.goal == StepKind::StopReceiver
+pub(super) fn is_brief(order: &StepOrder) -> bool {
+    let is_awaited = matches!(order.record.goal, StepKind::StopReceiver | StepKind::Apply { .. });
+    goal::is_of_promotion(order) || !order.is_repair && is_awaited
 }
 
 /// Probes the server and the others, in parallel where the order does not matter. While clients wait for a server to

@@ -325,6 +325,14 @@ fn apply() {
 }
 
 #[test]
+fn candidate_is_probed_briefly_while_it_applies_its_relay_log() {
+    let mut order = order(2, StepKind::Apply { target: run(1, 10) });
+    assert!(super::look::is_brief(&order));
+    order.is_repair = true;
+    assert!(!super::look::is_brief(&order));
+}
+
+#[test]
 fn detach() {
     let goal = || StepKind::Detach;
     assert_eq!(act(2, goal(), &replica(|_| {})), Next::Act(SqlAction::StopReplica));
