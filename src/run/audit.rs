@@ -34,6 +34,7 @@ impl Supervisor {
         let (mut is_woken, mut is_new_leader, mut can_connect) = (false, false, true);
         let (mut setup_due, mut setup_at) = (Mono::default(), Mono::default());
         for round in 0.. {
+            self.yield_audit(state, cluster).await;
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let Some(at) = place(&agreed, server) else { return };
             let turn = self.turn(&at).await;

@@ -135,6 +135,7 @@ impl Supervisor {
             }
             drop(agreed);
             self.pace.routine(audits::inspection_check(self.pace.now())).await;
+            self.yield_check(state, cluster).await;
         }
     }
 }

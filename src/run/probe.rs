@@ -15,9 +15,12 @@ use std::{
 use conclave_core::{
     decide::view::place,
     model::{ClusterName, ManagerId, Micros, Mono, Policy, ServerName},
-    observe::schedule::{
-        Rank,
-        durations::{NEW_PRIMARY, STRETCHED_VIP_CHECK, VIP_CHECK},
+    observe::{
+        schedule::{
+            Rank,
+            durations::{NEW_PRIMARY, STRETCHED_VIP_CHECK, VIP_CHECK, YIELDING_POLL},
+        },
+        yielding,
     },
     ports::{Clock, Place, Trouble},
     state::{ClusterState, GroupState},
@@ -221,6 +224,40 @@ impl Supervisor {
         .await;
     }
 
+    /// Lets an audit wait for a quick promotion.
+    pub(super) async fn yield_audit(&self, state: &State, cluster: &ClusterName) {
+        let yields = |agreed: &ClusterState| {
+            let now = SystemClock.now();
+            self.live.with_probes(cluster, |seen| yielding::audits_yield(agreed, seen, now))
+        };
+        self.rest_while(state, cluster, yields).await;
+    }
+
+    /// Lets a check of a host or of a VIP wait for a quick failover.
+    pub(super) async fn yield_check(&self, state: &State, cluster: &ClusterName) {
+        let yields = |agreed: &ClusterState| {
+            let (now, is_refused) = (SystemClock.now(), self.live.is_refused(cluster));
+            let age = if is_refused { self.live.trouble(cluster, now) } else { None };
+            self.live.with_probes(cluster, |seen| yielding::checks_yield(agreed, seen, age, now))
+        };
+        self.rest_while(state, cluster, yields).await;
+    }
+
+    async fn rest_while(
+        &self,
+        state: &State,
+        cluster: &ClusterName,
+        yields: impl Fn(&ClusterState) -> bool,
+    ) {
+        loop {
+            let agreed = state.borrow().clusters.get(cluster).cloned();
+            if !agreed.as_deref().is_some_and(&yields) {
+                return;
+            }
+            self.pace.rest(YIELDING_POLL).await;
+        }
+    }
+
     /// A connection and a look take about ten round trips, which count for a distant server.
     pub(super) fn deadline(&self, place: &Place, policy: &Policy, began: Mono) -> Mono {
         began.plus(policy.connect_deadline_ms).plus(self.mysql.round_trips(place, 10))
@@ -243,6 +280,7 @@ impl Supervisor {
             } else {
                 return;
             }
+            self.yield_check(state, cluster).await;
             let Some(agreed) = state.borrow().clusters.get(cluster).cloned() else { return };
             let agreed = &*agreed;
             let Some(primary) = agreed.primary() else { continue };

@@ -1,4 +1,4 @@
-//! Decides when the polls of a replica pause for the steps of a failover.
+//! Decides when polls, audits and routine checks pause for a failover.
 //!
 //! A poll takes locks of the replication channel that a step's statements need too. It also takes the idle connection
 //! that the step would use. The steps probe their own servers, so a quick failover needs no polls. While the candidate
@@ -60,6 +60,35 @@ pub fn polls_yield(
         && attempt.mode.counts_acks()
         && attempt.opening.cause == Cause::PrimaryDown
         && now.since(opened.min(look.at)) < LONGEST
+}
+
+/// Whether the next audit of a server has to wait. Audits rank the candidates, so they go on until the point of no return.
+pub fn audits_yield(cluster: &ClusterState, seen: &ClusterView, now: Mono) -> bool {
+    quick_failover(cluster, seen, now).is_some_and(|it| matches!(it.stage, Stage::Promote { .. }))
+}
+
+/// Whether the next check of a host or of a VIP has to wait. `refused_for`: the age of the suspicion, if the primary
+/// refuses connections.
+pub fn checks_yield(
+    cluster: &ClusterState,
+    seen: &ClusterView,
+    refused_for: Option<Micros>,
+    now: Mono,
+) -> bool {
+    refused_for.is_some_and(|age| age < LONGEST) || quick_failover(cluster, seen, now).is_some()
+}
+
+/// The open attempt, if it has just begun to replace a dead primary and none of its steps has failed.
+fn quick_failover<'a>(
+    cluster: &'a ClusterState,
+    seen: &ClusterView,
+    now: Mono,
+) -> Option<&'a Attempt> {
+    cluster.attempt.as_ref().filter(|attempt| {
+        attempt.opening.cause == Cause::PrimaryDown
+            && seen.opened_at.is_some_and(|opened| now.since(opened) < LONGEST)
+            && !attempt.steps.iter().any(StepRecord::has_failed)
+    })
 }
 
 /// Whether the candidate of a failover answered its last poll, and its applier was running and far from its target.

@@ -4,8 +4,8 @@ use super::{bereft_view, facts_of, freezing, parts, seen};
 use crate::{
     decide::View,
     fixture::*,
-    model::{Applier, Millis, Mode, Receiver, StepKind},
-    observe::yielding::polls_yield,
+    model::{Applier, Micros, Millis, Mode, Receiver, StepKind},
+    observe::yielding::{audits_yield, checks_yield, polls_yield},
 };
 
 fn just_opened(group: &Group) -> View {
@@ -75,6 +75,35 @@ fn polls_go_on_after_a_failed_step_in_later_stages_and_in_other_modes() {
     for group in [failing, fenced, Group::repointing(), Group::undoing()] {
         assert_eq!(pauses(&just_opened(&group), 2), [false; 2]);
     }
+}
+
+#[test]
+fn audits_pause_only_in_a_quick_promotion_and_checks_in_the_whole_quick_failover() {
+    let mut failing = Group::passed();
+    let detach = failing.steps("detach")[0];
+    failing.begin(detach);
+    failing.end(detach, failed());
+    for (group, age, expected) in [
+        (freezing(), 0, [false, true]),
+        (Group::elected(), 0, [false, true]),
+        (Group::passed(), 299, [true; 2]),
+        (Group::passed(), 300, [false; 2]),
+        (failing, 0, [false; 2]),
+    ] {
+        let mut view = just_opened(&group);
+        seen(&mut view).opened_at = Some(NOW.minus(Millis(age)));
+        let (cluster, seen) = parts(&view);
+        let found = [audits_yield(cluster, seen, NOW), checks_yield(cluster, seen, None, NOW)];
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn checks_pause_for_300_ms_when_the_primary_begins_to_refuse_connections() {
+    let (group, seen) = (Group::adopted(), crate::decide::ClusterView::default());
+    let pauses = |age| checks_yield(group.cluster(), &seen, age, NOW);
+    let ages = [None, Some(Micros(299_000)), Some(Micros(300_000))];
+    assert_eq!(ages.map(pauses), [false, true, false]);
 }
 
 /// db2 is the candidate of an older attempt, and has `left` transactions to apply.

@@ -36,7 +36,7 @@ pub const YOUNG_SUSPICION: Micros = Micros(500_000);
 pub const YOUNG_SUSPICION_WITHOUT_ATTEMPT: Micros = Micros(1_500_000);
 /// The first pause between polls after a suspicion began. Replicas notice a closed connection within milliseconds.
 pub const FIRST_POLL: Millis = Millis(2);
-/// The pause between two checks whether a poll still has to wait for the steps of a failover.
+/// The pause between two checks whether a poll or an audit still has to wait for the steps of a failover.
 pub const YIELDING_POLL: Millis = Millis(25);
 /// The longest stretched pause between two polls of a replica.
 pub const STRETCHED_POLL: Millis = Millis(2000);
