@@ -17,7 +17,13 @@
 //!
 //! **Source:** MySQL manual, "GTID Format and Storage"; MariaDB manual, "Global Transaction ID".
 
-use std::{borrow::Borrow, cmp::Ordering, collections::BTreeMap, fmt, str::FromStr};
+use std::{
+    borrow::Borrow,
+    cmp::Ordering,
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    str::FromStr,
+};
 
 pub use place::{Logs, PositionMapping};
 use serde::{Deserialize, Serialize};
@@ -315,6 +321,28 @@ impl GtidSet {
         self.minus(&behind)
     }
 
+    /// The set that a server with `self` reports once it has executed `tail`. A binlog names single MariaDB transactions, as
+    /// in `0-2:5`, but a server reports `0-2-5`. The lower numbers are added only if the tail follows without a gap in its
+    /// domain, because a gap may stand for missing transactions.
+    #[must_use]
+    pub(crate) fn continued_by(&self, tail: &Self) -> Self {
+        let mut runs = Vec::new();
+        for (origin, intervals) in self.intervals().chain(tail.minus(self).intervals()) {
+            if let Origin::Domain { domain, server } = *origin {
+                runs.extend(intervals.iter().map(|run| (domain, *run, server)));
+            }
+        }
+        runs.sort_unstable();
+        let (mut all, mut ends) = (self.union(tail), BTreeSet::new());
+        for (domain, Interval { first, last }, server) in runs {
+            if first == 1 || ends.contains(&(domain, first - 1)) {
+                all.insert(Origin::Domain { domain, server }, Interval { first: 1, last });
+                ends.insert((domain, last));
+            }
+        }
+        all
+    }
+
     /// Adds the earlier primaries in `history` that the GTID state of a restored MariaDB server does not name. Its dump has their
     /// transactions if it has replicated a later one in the same domain. A transaction of its `own` server id shows nothing.
     pub(crate) fn with_restored_past(&self, history: &Self, own: u32) -> Self {
@@ -582,8 +610,6 @@ impl From<GtidSet> for String {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use proptest::prelude::*;
 
     use super::*;
@@ -681,6 +707,21 @@ mod tests {
         );
         assert_eq!(set(&format!("{A}:1-3")).counted(), "3");
         assert_eq!(GtidSet::empty().counted(), "0");
+    }
+
+    #[test]
+    fn tail_of_mariadb_counts_from_one_only_if_it_follows_without_a_gap() {
+        for (has, tail, expected) in [
+            ("0-1-4", "0-2:5", "0-1-4,0-2-5"),
+            ("0-1-3", "0-1:2-4:7,0-2:5-6", "0-1-7,0-2-6"),
+            ("0-1-4", "0-1:5-10,0-2:5-15", "0-1-10,0-2-15"),
+            ("0-1-3", "0-2:5", "0-1-3,0-2:5"),
+            ("0-1-90", "0-1:101-120", "0-1:1-90:101-120"),
+            ("0-1-4,0-2:8", "0-2:9", "0-1-4,0-2:8-9"),
+            ("1-1-4", "0-2:5", "0-2:5,1-1-4"),
+        ] {
+            assert_eq!(set(has).continued_by(&set(tail)), set(expected), "{has} and {tail}");
+        }
     }
 
     fn pairs(set: &GtidSet) -> BTreeSet<(Origin, u64)> {

@@ -6,9 +6,9 @@ use crate::{
     decide::{Move, StepOrder, View, case::Case, rules::failover::progress},
     fixture::*,
     model::{
-        Applied, ClusterDefinition, DiskLog, Election, GtidSet, LogPiece, LogPoint, Millis, Mode,
-        Obstacle, Outcome, Policy, PromotionRule, Rescue, ServerFacts, StepEvidence, StepKind,
-        StepOutcome, Term,
+        Applied, ClusterDefinition, DiskLog, Election, GtidSet, Holding, LogPiece, LogPoint,
+        Millis, Mode, Obstacle, Outcome, Policy, PromotionRule, Rescue, ServerFacts, StepEvidence,
+        StepKind, StepOutcome, Term, gtid::server_identity,
     },
     state::{Command, Reply},
 };
@@ -439,6 +439,73 @@ fn killed_primarys_whole_log_stands_in_for_an_acker_that_is_missing_and_is_neede
         group.end(step, failed());
     }
     assert_eq!(moves(&group), ["propose undo"]);
+}
+
+fn set(text: &str) -> GtidSet {
+    text.parse().expect("it is a GTID set")
+}
+
+/// db1 is a MariaDB primary that took over at 0-3-4. No replica has received any of its transactions.
+fn after_first_commits(log: DiskLog) -> Group {
+    let mut group = Group::adopted();
+    let cluster = group.cluster_mut();
+    cluster.primary_terms[0].base = set("0-3-4");
+    for (member, number) in cluster.members.values_mut().zip(1..) {
+        member.uuid = Some(server_identity(number));
+    }
+    group.open();
+    group.meet("fence", &GtidSet::empty());
+    group.meet("stop_receiver", &set("0-3-4"));
+    read(&mut group, found(log));
+    group
+}
+
+/// The proposal of a leader that saw 0-1-5 committed.
+fn proposed_on_mariadb(group: &Group) -> Option<Command> {
+    let mut view = seeing(group, |server, facts| {
+        *facts = of_mariadb(replica_facts(server, 1, set("0-3-4")));
+        facts.uuid = server_identity(facts.server_id);
+        link(facts).source_uuid = server_identity(1);
+    });
+    seen(&mut view).committed = set("0-1-5");
+    next(&view).into_iter().find_map(|it| match it {
+        Move::Propose { command } => Some(*command),
+        _ => None,
+    })
+}
+
+#[test]
+fn first_transaction_of_a_mariadb_primary_is_recovered_from_its_log() {
+    let mut group = after_first_commits(DiskLog { only_here: set("0-1:5"), ..log(5, 5) });
+    let elect = proposed_on_mariadb(&group).expect("a candidate is chosen");
+    let Command::Elect { election, .. } = &elect else { panic!("found {elect:?}") };
+    let rescues = Vec::from_iter(election.rescues.iter().map(|it| (&it.gtids, it.is_needed)));
+    assert_eq!(rescues, [(&set("0-1:5"), true)]);
+    assert!(election.loss.contains("the binary log of db1 have"), "{}", election.loss);
+    assert!(matches!(group.apply(elect), Reply::Opened { .. }));
+    group.meet("rescue", &set("0-1-5,0-3-4"));
+    let pass = proposed_on_mariadb(&group).expect("the promotion is decided");
+    assert!(matches!(group.apply(pass), Reply::Opened { .. }));
+    assert!(group.attempt().stage.point_of_no_return().is_some());
+}
+
+#[test]
+fn later_transaction_in_a_mariadb_log_does_not_stand_for_a_missing_one() {
+    for purged in [set("0-1-5"), GtidSet::empty()] {
+        let group = after_first_commits(DiskLog { only_here: set("0-1:6"), purged, ..log(6, 6) });
+        assert!(!matches!(proposed_on_mariadb(&group), Some(Command::Elect { .. })));
+    }
+}
+
+#[test]
+fn first_transaction_of_a_mariadb_primary_is_held_by_a_witness() {
+    let held = |own: &str| {
+        let holding = Holding { received: set("0-1-6,0-3-4"), purged: set("0-3-4") };
+        let holdings = std::collections::BTreeMap::from([("w1".into(), holding)]);
+        crate::decide::rules::server::witness::reach(&holdings, &Default::default(), &set(own)).held
+    };
+    assert!(set("0-1-6").is_subset(&held("0-3-4")));
+    assert!(!set("0-1-6").is_subset(&held("0-2-5,0-3-4")), "an errant transaction hides 0-1-5");
 }
 
 #[test]

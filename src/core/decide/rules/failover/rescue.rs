@@ -40,7 +40,13 @@ pub fn is_readable(cluster: &ClusterState, attempt: &Attempt, server: &ServerNam
 
 /// All that is held by somebody who is reached: received by the stopped servers, or on a disk.
 pub fn held(received: &GtidSet, logs: &BTreeMap<&ServerName, &DiskLog>) -> GtidSet {
-    logs.values().fold(received.clone(), |sum, log| sum.union(&log.only_here))
+    let on_disks = GtidSet::union_of(logs.values().map(|log| &log.only_here));
+    let all = received.union(&on_disks);
+    // On MariaDB an errant transaction can have the number of a purged one, and hide that gap.
+    match logs.values().all(|log| log.purged.is_within(&all)) {
+        true => received.continued_by(&on_disks),
+        false => all,
+    }
 }
 
 /// Whether a dead primary's own log stands in for its ackers: all that it ever acknowledged was in

@@ -84,7 +84,11 @@ pub(crate) fn rescue_of_replica(
 ) -> Option<Rescue> {
     let attempt = cluster.attempt.as_ref()?;
     let (all, has) = (attempt.taken_over()?, executed(attempt, seen, replica)?);
-    on_a_disk(attempt, all.beyond(has)).filter(|_| has.is_subset(&all))
+    let logs = attempt.logs();
+    let on_disks = GtidSet::union_of(logs.values().map(|log| &log.only_here));
+    // The numbers below a server's first transaction in a log stand for no transaction that the replica lacks.
+    let needless = rescue::held(has, &logs).minus(&on_disks);
+    on_a_disk(attempt, all.beyond(has).minus(&needless)).filter(|_| has.is_subset(&all))
 }
 
 /// What such a primary had when it took over, and is not in `has`. Its own log does not tell that anything is

@@ -124,7 +124,8 @@ pub(crate) fn reach(holdings: &Holdings, diverged: &BTreeSet<ServerName>, own: &
         };
         let next = holdings.iter().filter(is_next).max_by_key(|(_, it)| it.received.count());
         let Some((name, holding)) = next else { return found };
-        found.held = found.held.union(&holding.received.beyond(&found.held));
+        let shared = found.held.common(&holding.received);
+        found.held = found.held.union(&shared.continued_by(&holding.received.beyond(&found.held)));
         found.usable.push(name.clone());
     }
 }
