@@ -229,6 +229,40 @@ fn acker_that_restarted_between_its_last_look_and_its_stop_is_no_evidence() {
 }
 
 #[test]
+fn probe_that_overlaps_a_stop_and_reads_the_next_second_shows_no_restart() {
+    for (at_stop, at_probe, expected) in [
+        (9_999, 10_000, "propose elect"),
+        (8, 9, "propose elect"),
+        (8, 10_000, "run read_log db1"),
+        // A mysqld that has started since the probe began can show this uptime.
+        (1, 2, "run read_log db1"),
+    ] {
+        let mut group = freezing();
+        group.meet("fence", &GtidSet::empty());
+        let stops = group.steps("stop_receiver");
+        for (stop, uptime) in stops.iter().zip([10_000, at_stop]) {
+            let evidence = StepEvidence::Server {
+                executed: run(1, 9),
+                received: run(1, 9),
+                read_only: true,
+                uptime_seconds: Some(uptime),
+                waited_for: None,
+                closing: None,
+                applied: None,
+            };
+            group.begin(*stop);
+            group.end(*stop, StepOutcome::FoundDone { evidence });
+        }
+        let mut view = bereft_view(&group);
+        seen(&mut view).ended.extend(stops.iter().map(|stop| (*stop, NOW.minus(Millis(50)))));
+        let look = seen(&mut view).observations.get_mut(&name(3)).unwrap();
+        look.at = NOW.minus(Millis(70));
+        look.seen.as_mut().unwrap().uptime_seconds = at_probe;
+        assert_eq!(short(&next(&view)), [expected], "{at_stop}, {at_probe}");
+    }
+}
+
+#[test]
 fn quorum_mode_elects_beside_the_fence_and_waits_for_it_only_so_long_before_it_opens() {
     let mut group = Group::adopted();
     group.open();

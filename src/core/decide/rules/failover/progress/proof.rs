@@ -119,6 +119,9 @@ impl Driver<'_> {
             return look.at < stopped;
         }
         let was_up = look.seen.as_ref().map_or(0, |facts| facts.uptime_seconds);
-        look.at < stopped && *uptime < was_up
+        // A probe that overlaps the step can read the uptime after the step has, and in the next second.
+        let is_next_second =
+            was_up == uptime + 1 && *uptime > stopped.since(look.at).0.div_ceil(1_000_000);
+        look.at < stopped && *uptime < was_up && !is_next_second
     }
 }
