@@ -27,15 +27,19 @@ fn host_like_centos_7_gets_a_copy_and_no_step_flushes_every_disk() {
 
         install(&second, "truncate", "exit 1");
         wait_way_back(group, "`truncate -s 8 -- file` fails");
+        // A mysqld that systemd restarts at once can hide its crash, and the failover then recovers the tail.
         shell(
             &second,
-            r#"rm /usr/local/sbin/truncate; sed -i '1a [ "$1" != --version ] || exec echo systemd 219' /usr/local/sbin/systemctl
+            r#"touch /srv/stay-down
+            printf '[Service]\nExecStartPre=/bin/sh -c "while [ -e /srv/stay-down ]; do sleep 0.1; done"\n' >/etc/systemd/system/mysql.service.d/slow.conf
+            rm /usr/local/sbin/truncate; sed -i '1a [ "$1" != --version ] || exec echo systemd 219' /usr/local/sbin/systemctl
             rm /etc/systemd/system/mysql.service.d/wait-by-conclave.conf; /usr/local/sbin/systemctl daemon-reload"#,
         );
         wait_way_back(group, "a rewind needs systemd 231");
         second.sql(&insert(4)).unwrap();
         with_waiting(lab, &second, &insert(3), || kill(&second));
         replaced(lab, group, &second.name());
+        shell(&second, "rm /srv/stay-down");
         healing::wait_healed(lab, group).unwrap();
         let clones = "SELECT COUNT(*) FROM performance_schema.clone_status";
         assert_eq!(second.sql_value(clones).unwrap(), "1");
