@@ -389,17 +389,25 @@ impl Store {
     /// Deletes the oldest files while the disk is nearly full, although a replica may need them. Only new transactions call for this:
     /// once the primary is dead, these files may be the only copy. They also stay if their space would not be enough.
     pub(crate) fn make_room(&mut self) -> io::Result<()> {
-        let (mut free, reserve) = space(&self.dir)?;
+        let (free, reserve) = space(&self.dir)?;
+        self.make_room_with(free, reserve)
+    }
+
+    /// [`Self::make_room`] on a disk with this [`space`].
+    pub(crate) fn make_room_with(&mut self, mut free: u64, reserve: u64) -> io::Result<()> {
         self.largest_file = (reserve * 2).clamp(MARK, LARGEST_FILE);
-        let deletable: u64 = self.record.segments.iter().rev().skip(2).map(|it| it.bytes).sum();
+        // The file before the newest one has the last transactions, so it stays until every replica has executed them.
+        // `trim` may never see this disk full, because a failed write frees the space of its transaction.
+        let is_spare =
+            self.record.segments.iter().nth_back(1).is_some_and(|it| it.spare_since.is_some());
+        let kept = if is_spare { 1 } else { 2 };
+        let deletable: u64 = self.record.segments.iter().rev().skip(kept).map(|it| it.bytes).sum();
         if free + deletable < reserve {
             return Ok(());
         }
         let before = self.record.segments.len();
-        while let [oldest, _, _, ..] = &self.record.segments[..]
-            && free < reserve + 2 * MARK
-        {
-            unless_missing(fs::remove_file(oldest.path(&self.dir)))?;
+        while self.record.segments.len() > kept && free < reserve + 2 * MARK {
+            unless_missing(fs::remove_file(self.record.segments[0].path(&self.dir)))?;
             free += self.record.segments.remove(0).bytes;
         }
         if self.record.segments.len() < before { self.change(|_| {}) } else { Ok(()) }

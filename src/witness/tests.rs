@@ -252,6 +252,27 @@ fn files_stay_for_a_replica_until_the_limit_is_reached() {
     assert_eq!((holding.purged, holding.received), (up_to(14), up_to(20)));
 }
 
+#[test]
+fn disk_that_fills_inside_a_transaction_loses_the_last_closed_file_once_every_replica_has_it() {
+    for executed in [None, Some(up_to(0)), Some(up_to(1))] {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut store, mut primary) = (begin(dir.path(), 40_000), Primary::with(1, 20_000));
+        primary.commit(5_000);
+        let (first, rest) = primary.sent.split_at(primary.ends[0].0 + 2_000);
+        let mut stream = receive(&mut store, first);
+        store.trim(executed.as_ref()).unwrap();
+        store.make_room_with(1 << 30, 10_000).unwrap();
+        assert_eq!(store.holding().purged, up_to(0));
+        store.make_room_with(0, 10_000).unwrap();
+        let purged = executed.unwrap_or_else(GtidSet::empty);
+        assert_eq!((&store.holding().purged, &store.received), (&purged, &up_to(1)));
+        stream.push(rest, &mut store).unwrap();
+        store.sync().unwrap();
+        let holding = Store::open(&store.dir).unwrap().holding();
+        assert_eq!((holding.purged, holding.received), (purged, up_to(2)));
+    }
+}
+
 /// A copy with two transactions of 1 MiB in each closed file. Each transaction was synced by itself.
 fn copy_of_megabytes(dir: &Path, count: usize) -> Store {
     let (mut store, primary) = (begin(dir, 8 << 20), Primary::with(count, 1 << 20));
