@@ -104,7 +104,10 @@ fn connections_behind_hanging_commits_are_a_symptom_of_silent_ackers() {
     let (mut view, silent) =
         (view(&Group::adopted(), healthy()), Hearing::Silent { age: Micros(9_000_000) });
     fail_probe(&mut view, 1, "error 1040 (Too many connections)");
-    seen(&mut view).tally = Some(tally(Epoch(0), [Answer::Up; 3]));
+    // No manager suspects the primary, so the votes are older than a verdict allows.
+    let mut votes = tally(Epoch(0), [Answer::Up; 3]);
+    votes.ballots.values_mut().for_each(|it| it.age = Micros(3_000_000));
+    seen(&mut view).tally = Some(votes);
     seen(&mut view).hearing = [2, 3].map(|it| (name(it), silent.clone())).into();
     let first = problem::list(&view, &"app1".into()).remove(0).sentence();
     assert_eq!(first, "commits on db1 hang: db2 and db3 receive nothing from it");

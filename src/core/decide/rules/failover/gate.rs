@@ -21,8 +21,8 @@ use crate::{
         view::{ClusterView, OperatorRequest, View},
     },
     model::{
-        Applier, Blocker, Family, GtidSet, Micros, Mode, PrimaryTerm, Refusal, ServerName, Tally,
-        majority,
+        Applier, Blocker, Family, GtidSet, Micros, Millis, Mode, Policy, PrimaryTerm, Refusal,
+        ServerName, Tally, majority,
     },
     state::ClusterState,
 };
@@ -152,9 +152,22 @@ pub(crate) fn returned(case: Case<'_>) -> Option<Refusal> {
 /// The primary is well for a majority, no replica hears it, and for so long too few have reached it to
 /// acknowledge anything: whatever is written there waits.
 pub fn is_deserted(case: Case<'_>, span: Micros) -> bool {
+    is_deserted_under(case, span, &case.cluster.definition.policy)
+}
+
+/// [`is_deserted`] for status, which may look between two calm rounds of votes. A failover asks for fresh ones.
+pub(crate) fn seems_deserted(case: Case<'_>, span: Micros) -> bool {
+    let ballot_age_ms = Millis(CALM_BALLOT.0 / 1000);
+    is_deserted_under(
+        case,
+        span,
+        &Policy { ballot_age_ms, ..case.cluster.definition.policy.clone() },
+    )
+}
+
+fn is_deserted_under(case: Case<'_>, span: Micros, policy: &Policy) -> bool {
     let Case { cluster, .. } = case;
     let tally = case.seen.tally.as_ref().filter(|tally| cluster.primary() == Some(&tally.primary));
-    let policy = &cluster.definition.policy;
     let verdict = tally.map(|tally| verdict::count(tally, cluster.epoch, policy));
     verdict.is_some_and(|verdict| verdict.up >= verdict.needed && verdict.heard_by.is_empty())
         && ackers::are_cut_off(case, span)

@@ -189,7 +189,7 @@ fn of_primary(case: Case<'_>, primary_term: &PrimaryTerm) -> Vec<Problem> {
     let Some(facts) = case.facts(&primary) else {
         // Sessions that wait for an acknowledgement can take every connection.
         let do_commits_hang = cluster.attempt.is_none()
-            && (ackers::are_seen_missing(case) || gate::is_deserted(case, SILENT));
+            && (ackers::are_seen_missing(case) || gate::seems_deserted(case, SILENT));
         return Vec::from_iter(do_commits_hang.then(|| hang(0)));
     };
     let is_closed = !facts.is_writable() && cluster.attempt.is_none();

@@ -102,7 +102,7 @@ fn advice(case: Case<'_>, server: &ServerName, problem: &Problem) -> Option<Advi
     let (next, is_primary) = (tasks::of_server(case, server), cluster.is_primary(server));
     let of = |next: &Next| of_next(case, server, next);
     match problem {
-        ServerUnreachable { .. } if is_primary && gate::is_deserted(case, Micros(0)) => {
+        ServerUnreachable { .. } if is_primary && gate::seems_deserted(case, Micros(0)) => {
             of_last_acker(case)
         }
         PrimaryDoubtful { .. } if reach::refuses_managers(case, server) => {

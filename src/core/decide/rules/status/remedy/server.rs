@@ -236,7 +236,7 @@ pub(super) fn of_last_acker(case: Case<'_>) -> Option<Advice> {
         };
         // The gate takes a few seconds to accept this reason for a failover.
         // The ackers of a primary that has just started are about to connect.
-        let is_due = gate::is_deserted(case, gate::DESERTED)
+        let is_due = gate::seems_deserted(case, gate::DESERTED)
             && !case.facts(primary).is_some_and(gate::has_just_started);
         let failover = is_due.then(|| super::command::failover(case, None));
         let failover = failover.flatten().filter(|it| !it.accepts_loss);
