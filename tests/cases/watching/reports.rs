@@ -58,7 +58,8 @@ fn page_makes_one_statement_on_loss_after_a_power_cut() {
     let (_driver, browser) = log_in(&lab, &group, &run);
     browser.press("app1");
     stand::nothing_lost(&lab, stand::writer(&lab), "db1");
-    let _client = waiting_alone(&lab);
+    // The commit goes on waiting. The host cannot go off while a child of this test is in it.
+    drop(waiting_alone(&lab));
     db1.power_off().unwrap();
     browser.wait_text("The old primary's last commits are not yet examined");
     lab.heal().unwrap();
