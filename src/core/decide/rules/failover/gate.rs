@@ -155,14 +155,17 @@ pub fn is_deserted(case: Case<'_>, span: Micros) -> bool {
     is_deserted_under(case, span, &case.cluster.definition.policy)
 }
 
-/// [`is_deserted`] for status, which may look between two calm rounds of votes. A failover asks for fresh ones.
+/// [`is_deserted`] for status. A primary without a free connection is alive and not suspected, so its votes come in calm rounds.
+/// A failover asks for fresh ones.
 pub(crate) fn seems_deserted(case: Case<'_>, span: Micros) -> bool {
-    let ballot_age_ms = Millis(CALM_BALLOT.0 / 1000);
-    is_deserted_under(
-        case,
-        span,
-        &Policy { ballot_age_ms, ..case.cluster.definition.policy.clone() },
-    )
+    let look = case.cluster.primary().and_then(|it| case.seen.observations.get(it));
+    let is_full =
+        look.is_some_and(|it| it.seen.as_ref().is_err_and(|why| why.contains("error 1040")));
+    let mut policy = case.cluster.definition.policy.clone();
+    if is_full {
+        policy.ballot_age_ms = Millis(CALM_BALLOT.0 / 1000);
+    }
+    is_deserted_under(case, span, &policy)
 }
 
 fn is_deserted_under(case: Case<'_>, span: Micros, policy: &Policy) -> bool {
